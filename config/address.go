@@ -1,7 +1,6 @@
 package config
 
 import (
-	"fmt"
 	"net"
 	"slices"
 	"strconv"
@@ -11,6 +10,7 @@ import (
 
 	"skylark/internal/networks"
 	"skylark/internal/textenc"
+	"skylark/internal/wording"
 )
 
 // wrongSeparators are what people write between the items of a list instead of a semicolon.
@@ -36,15 +36,15 @@ func SplitAddrs(list string) ([]string, error) {
 // CheckAddr tells whether addr is "host:port" with a port from 1 to 65535.
 func CheckAddr(addr string) error {
 	if strings.Count(addr, ":") > 1 && strings.ContainsAny(addr, wrongSeparators) {
-		return fmt.Errorf("%q is not host:port; in a list, separate addresses with a semicolon (;)", addr)
+		return wording.Errorf("%q is not host:port; in a list, separate addresses with a semicolon (;)", addr)
 	}
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil || host == "" || strings.ContainsAny(host, ";/\"'"+wrongSeparators) ||
 		strings.ContainsFunc(host, func(r rune) bool { return unicode.IsSpace(r) || unicode.IsControl(r) }) {
-		return fmt.Errorf("%q is not host:port", addr)
+		return wording.Errorf("%q is not host:port", addr)
 	}
 	if n, err := strconv.Atoi(port); err != nil || n < 1 || n > 65535 {
-		return fmt.Errorf("%q has no port from 1 to 65535", addr)
+		return wording.Errorf("%q has no port from 1 to 65535", addr)
 	}
 	return nil
 }
@@ -62,12 +62,12 @@ func DelayLevels(text string) ([]time.Duration, error) {
 		}[word[len(word)-1]]
 		n, err := strconv.ParseInt(word[:len(word)-1], 10, 32)
 		if err != nil || unit == 0 || n < 0 || time.Duration(n) > (1<<62)/unit {
-			return nil, fmt.Errorf("%q is not a number with one of the units s, m, h, d", word)
+			return nil, wording.Errorf("%q is not a number with one of the units s, m, h, d", word)
 		}
 		out = append(out, time.Duration(n)*unit)
 	}
 	if len(out) == 0 {
-		return nil, fmt.Errorf("no delay level")
+		return nil, wording.Errorf("no delay level")
 	}
 	return out, nil
 }
@@ -77,16 +77,16 @@ func Hours(text string) ([]int, error) {
 	var out []int
 	for _, part := range textenc.SplitList(text, ";") {
 		if strings.ContainsAny(part, wrongSeparators) {
-			return nil, fmt.Errorf("%q is not an hour; separate hours with a semicolon", part)
+			return nil, wording.Errorf("%q is not an hour; separate hours with a semicolon", part)
 		}
 		n, err := strconv.Atoi(part)
 		if err != nil || n < 0 || n > 23 {
-			return nil, fmt.Errorf("%q is not an hour from 00 to 23", part)
+			return nil, wording.Errorf("%q is not an hour from 00 to 23", part)
 		}
 		out = append(out, n)
 	}
 	if len(out) == 0 {
-		return nil, fmt.Errorf("no hour")
+		return nil, wording.Errorf("no hour")
 	}
 	return out, nil
 }

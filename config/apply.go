@@ -1,6 +1,7 @@
 package config
 
 import (
+	"errors"
 	"maps"
 	"slices"
 	"strings"
@@ -60,15 +61,12 @@ func (s *Set) Apply(changes map[string]string, blackList []string) (Changes, err
 	for _, key := range keys {
 		known, want := next.set(key, strings.TrimSpace(changes[key]))
 		if !known {
-			want = "unknown key"
-			if len(rep.bad) < maxHints {
-				want += next.hint(key)
-			}
+			want = next.unknown(key, len(rep.bad) < maxHints)
 		}
 		if host := strings.TrimSpace(changes[key]); known && key == "brokerIP1" && host != "" && !isHost(host) {
-			want = "want a host name or an IP address, without a port"
+			want = errors.New("want a host name or an IP address, without a port")
 		}
-		if want != "" {
+		if want != nil {
 			rep.add(key, changes[key], want)
 		}
 	}
@@ -86,7 +84,7 @@ func (s *Set) Apply(changes map[string]string, blackList []string) (Changes, err
 		s.check(running, rep) // the live values must also fit those that stay until a restart
 	}
 	if len(rep.bad) > 0 {
-		return nil, rep.bad
+		return nil, rep.err()
 	}
 	return s.takeOver(keys, running, next), nil
 }

@@ -45,7 +45,7 @@ func settleDLedger(sn snapshot, rep *report) {
 	case b.EnableControllerMode && b.ControllerAddr != strings.Join(addrs, ";"): // they are equal in what -p prints
 		rep.add("enableDLegerCommitLog", "true", "want false together with enableControllerMode=true")
 	case err != nil:
-		rep.add("dLegerPeers", store.DLegerPeers, err.Error())
+		rep.add("dLegerPeers", store.DLegerPeers, err)
 	case len(ids) == 0:
 		rep.add("dLegerPeers", store.DLegerPeers, "want the members as n0-host:port;n1-host:port;n2-host:port")
 	case store.DLegerGroup == "":

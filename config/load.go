@@ -5,6 +5,8 @@ import (
 	"reflect"
 	"slices"
 	"strconv"
+
+	"skylark/internal/wording"
 )
 
 // Sources are the places that settings come from. Each may be empty.
@@ -49,7 +51,7 @@ func (s *Set) LoadSources(src Sources) (warnings []Problem, err error) {
 		s.checkSupport(sn, rep)
 	}
 	if len(rep.bad) > 0 {
-		return rep.warnings, rep.bad
+		return rep.warnings, rep.err()
 	}
 	s.file, s.extra, s.next, s.sources = src.File, extra, sn, rep.sources
 	s.publish(sn.clone())
@@ -83,8 +85,8 @@ func (s *Set) bind(sn snapshot, f *File, rep *report, extra map[string]string) {
 	seen := make(map[string]int)
 	for i := range f.Entries {
 		e := &f.Entries[i]
-		problem := func(msg string) Problem {
-			return Problem{File: f.Name, Line: e.Line, Key: e.Key, Value: sn.mask(e.Key, e.Value), Msg: msg}
+		problem := func(reason any) Problem {
+			return Problem{File: f.Name, Line: e.Line, Key: e.Key, Value: sn.mask(e.Key, e.Value), Msg: rep.message(reason)}
 		}
 		warn := func(msg string) { rep.warnings = append(rep.warnings, problem(msg)) }
 		if line := seen[e.Key]; line > 0 {
@@ -100,23 +102,19 @@ func (s *Set) bind(sn snapshot, f *File, rep *report, extra map[string]string) {
 		_, field := sn.field(e.Key)
 		if field == nil {
 			extra[e.Key] = e.Value
-			msg := "unknown key"
-			if len(extra) <= maxHints {
-				msg += sn.hint(e.Key)
-			}
-			warn(msg)
+			warn(sn.unknown(e.Key, len(extra) <= maxHints).Error())
 			continue
 		}
 		_, want := sn.set(e.Key, e.Value)
 		mistake := literalMistake(field, e.Value)
 		switch {
-		case want == "" && mistake != "":
+		case want == nil && mistake != "":
 			warn(mistake)
-		case want == "":
+		case want == nil:
 		case s.tolerates(field, e.Value):
-			warn(want + "; the default is used")
+			warn(want.Error() + "; the default is used")
 		case mistake != "":
-			rep.bad = append(rep.bad, problem(want+"; "+mistake))
+			rep.bad = append(rep.bad, problem(wording.Errorf("%v; %s", want, mistake)))
 		default:
 			rep.bad = append(rep.bad, problem(want))
 		}

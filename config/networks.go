@@ -15,7 +15,7 @@ func checkNetworkAddrs(sn snapshot, rep *report) {
 	own := pick[OwnConfig](sn)
 	addrs, err := networks.Parse(own.NetworkAddrs, checkDialable)
 	if err != nil {
-		rep.add("networkAddrs", own.NetworkAddrs, err.Error())
+		rep.add("networkAddrs", own.NetworkAddrs, err)
 		return
 	}
 	if addrs[networks.Default] != "" {
@@ -23,7 +23,7 @@ func checkNetworkAddrs(sn snapshot, rep *report) {
 	}
 	masters, err := networks.Parse(own.MasterAddrs, checkDialable)
 	if err != nil {
-		rep.add("masterAddrs", own.MasterAddrs, err.Error())
+		rep.add("masterAddrs", own.MasterAddrs, err)
 	}
 	for _, name := range slices.Sorted(maps.Keys(masters)) {
 		if name != networks.Default && addrs[name] == "" {
@@ -57,7 +57,7 @@ func checkNamesrv(sn snapshot, rep *report) {
 		return nil
 	})
 	if err != nil {
-		rep.add("networkPorts", list, err.Error())
+		rep.add("networkPorts", list, err)
 	} else if ports[networks.Default] != "" {
 		rep.add("networkPorts", list, "the port of the network default is listenPort")
 	}

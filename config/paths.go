@@ -51,7 +51,7 @@ func (s *Set) moveHome(sn snapshot, dir string, rep *report) {
 		from, to := home(below), filepath.Join(dir, below)
 		switch {
 		case !holdsData(from) || sameFile(from, to):
-			if _, want := sn.set(key, to); want != "" {
+			if _, want := sn.set(key, to); want != nil {
 				rep.add("user.home", dir, want)
 			}
 		case holdsData(to):

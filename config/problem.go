@@ -1,10 +1,13 @@
 package config
 
 import (
+	"cmp"
 	"errors"
-	"fmt"
 	"strconv"
 	"strings"
+	"weak"
+
+	"skylark/internal/wording"
 )
 
 var (
@@ -24,20 +27,19 @@ type Problem struct {
 }
 
 // String is "broker.conf:12: maxMessageSize=4m: want a whole number from 1 to 2147483647".
-func (p Problem) String() string {
-	var b strings.Builder
-	if p.File != "" {
-		b.WriteString(p.File)
-		if p.Line > 0 {
-			fmt.Fprintf(&b, ":%d", p.Line)
-		}
-		b.WriteString(": ")
+func (p Problem) String() string { return p.text(p.Msg).Error() }
+
+func (p Problem) text(msg any) error {
+	var parts []any
+	if p.File != "" && p.Line > 0 {
+		parts = append(parts, p.File+":"+strconv.Itoa(p.Line))
+	} else if p.File != "" {
+		parts = append(parts, p.File)
 	}
 	if p.Key != "" {
-		fmt.Fprintf(&b, "%s=%s: ", printable(p.Key), printable(p.Value))
+		parts = append(parts, printable(p.Key)+"="+printable(p.Value))
 	}
-	b.WriteString(p.Msg)
-	return b.String()
+	return wording.Join(append(parts, msg), ": ")
 }
 
 // printable quotes text that would break a log line and cuts what is too long for one.
@@ -55,12 +57,19 @@ func printable(text string) string {
 // Problems is an error made of everything found wrong, one line each. It unwraps to ErrInvalid.
 type Problems []Problem
 
-func (ps Problems) Error() string {
-	lines := make([]string, len(ps))
-	for i, p := range ps {
-		lines[i] = p.String()
+func (ps Problems) Error() string { return wording.Join(ps, "\n").Error() }
+
+// Wording returns the same text with the message ids by which the console translates it.
+func (ps Problems) Wording() error {
+	lines, known := make([]error, len(ps)), reasons{}
+	if len(ps) > 0 {
+		found, _ := reasonsOf.Load(weak.Make(&ps[0]))
+		known, _ = found.(reasons)
 	}
-	return strings.Join(lines, "\n")
+	for i, p := range ps {
+		lines[i] = p.text(cmp.Or[any](known[p.Msg], p.Msg))
+	}
+	return wording.Join(lines, "\n")
 }
 
 // Unwrap makes errors.Is(err, ErrInvalid) true.

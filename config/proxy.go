@@ -80,7 +80,7 @@ func checkProxy(sn snapshot, rep *report) {
 		warnOfClusterKeys(sn, rep)
 	}
 	if _, err := DelayLevels(p.MessageDelayLevel); err != nil {
-		rep.add("messageDelayLevel", p.MessageDelayLevel, err.Error())
+		rep.add("messageDelayLevel", p.MessageDelayLevel, err)
 	}
 }
 

@@ -1,6 +1,12 @@
 package config
 
-import "slices"
+import (
+	"fmt"
+	"runtime"
+	"slices"
+	"sync"
+	"weak"
+)
 
 // report gathers problems and locates them in their sources.
 type report struct {
@@ -8,6 +14,31 @@ type report struct {
 	sources  []*File // a later one overrides an earlier one
 	bad      Problems
 	warnings []Problem
+	reasons  reasons
+}
+
+// reasons has the strings and errors that messages were made of, by Problem.Msg.
+type reasons map[string]any
+
+// reasonsOf has the reasons of each live Problems, by a weak pointer to its first element. Problem cannot gain a field.
+var reasonsOf sync.Map
+
+// err returns the problems, of which there must be one.
+func (r *report) err() error {
+	key := weak.Make(&r.bad[0])
+	reasonsOf.Store(key, r.reasons)
+	runtime.AddCleanup(&r.bad[0], reasonsOf.Delete, any(key))
+	return r.bad
+}
+
+// message returns the text of a string or an error, and keeps its message id.
+func (r *report) message(reason any) string {
+	if r.reasons == nil {
+		r.reasons = reasons{}
+	}
+	msg := fmt.Sprint(reason)
+	r.reasons[msg] = reason
+	return msg
 }
 
 // use appends the sources that are not nil.
@@ -19,7 +50,9 @@ func (r *report) use(files ...*File) {
 	}
 }
 
-func (r *report) add(key, value, msg string) { r.bad = append(r.bad, r.locate(key, value, msg)) }
+func (r *report) add(key, value string, reason any) {
+	r.bad = append(r.bad, r.locate(key, value, r.message(reason)))
+}
 
 func (r *report) warn(key, value, msg string) {
 	r.warnings = append(r.warnings, r.locate(key, value, msg))

@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+
+	"skylark/internal/wording"
 )
 
 // schema is what the tags of a struct say.
@@ -129,9 +131,8 @@ func (sc *schema) find(key string) (*field, bool) {
 	return &sc.fields[i], true
 }
 
-// set parses text into the field of the struct that ptr points to. The returned text, empty if all is well,
-// says what was expected.
-func (f *field) set(ptr any, text string) (want string) {
+// set parses text into the field of the struct that ptr points to. The error says what was expected.
+func (f *field) set(ptr any, text string) (want error) {
 	fv := reflect.ValueOf(ptr).Elem().Field(f.index)
 	switch f.kind {
 	case reflect.Bool:
@@ -141,18 +142,18 @@ func (f *field) set(ptr any, text string) (want string) {
 		case "false":
 			fv.SetBool(false)
 		default:
-			return "want true or false"
+			return wording.Errorf("want true or false")
 		}
 	case reflect.Int, reflect.Int64:
 		n, err := strconv.ParseInt(text, 10, 64)
 		if err != nil || float64(n) < f.lo || float64(n) > f.hi {
-			return fmt.Sprintf("want a whole number from %.0f to %s", f.lo, f.upper())
+			return wording.Errorf("want a whole number from %.0f to %s", f.lo, f.upper())
 		}
 		fv.SetInt(n)
 	case reflect.Float64:
 		x, err := strconv.ParseFloat(text, 64)
 		if err != nil || !(x >= f.lo && x <= f.hi) {
-			return fmt.Sprintf("want a number from %g to %g", f.lo, f.hi)
+			return wording.Errorf("want a number from %g to %g", f.lo, f.hi)
 		}
 		fv.SetFloat(x)
 	case reflect.String:
@@ -165,14 +166,14 @@ func (f *field) set(ptr any, text string) (want string) {
 			text = f.one[i]
 		}
 		if f.one != nil && !slices.Contains(f.one, text) {
-			return "want one of " + strings.Join(f.one, ", ")
+			return wording.Errorf("want one of %s", strings.Join(f.one, ", "))
 		}
 		if strings.ContainsFunc(text, func(r rune) bool { return r < ' ' || r == 0x7f }) {
-			return "want text without control characters"
+			return wording.Errorf("want text without control characters")
 		}
 		fv.SetString(text)
 	}
-	return ""
+	return nil
 }
 
 func (f *field) upper() string {
@@ -213,7 +214,7 @@ func withDefaults[T any]() *T {
 		if f.def == "" {
 			continue
 		}
-		if want := f.set(ptr, f.def); want != "" {
+		if want := f.set(ptr, f.def); want != nil {
 			panic(fmt.Sprintf("BUG: config: default of %s: %s", f.key, want))
 		}
 	}

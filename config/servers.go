@@ -129,10 +129,10 @@ func checkBroker(sn snapshot, rep *report) {
 		rep.add("listenPort", strconv.Itoa(server.ListenPort), "want less, for haListenPort is listenPort + 1")
 	}
 	if _, err := DelayLevels(store.MessageDelayLevel); err != nil {
-		rep.add("messageDelayLevel", store.MessageDelayLevel, err.Error())
+		rep.add("messageDelayLevel", store.MessageDelayLevel, err)
 	}
 	if _, err := Hours(store.DeleteWhen); err != nil {
-		rep.add("deleteWhen", store.DeleteWhen, err.Error())
+		rep.add("deleteWhen", store.DeleteWhen, err)
 	}
 	if n, least := pick[OwnConfig](sn).CommitLogMaxBytes, 2*int64(store.MappedFileSizeCommitLog); n > 0 && n < least {
 		rep.add("commitLogMaxBytes", strconv.FormatInt(n, 10), fmt.Sprintf("want 0 for no limit, or at least %d bytes, "+
@@ -180,7 +180,7 @@ func checkServer(sn snapshot, rep *report) {
 	rep.addr("advertiseAddr", own.AdvertiseAddr)
 	rep.addr("haAdvertiseAddr", own.HaAdvertiseAddr)
 	if _, err := proxyproto.ParseNetworks(own.ProxyProtocolTrustedNetworks); err != nil {
-		rep.add("proxyProtocolTrustedNetworks", own.ProxyProtocolTrustedNetworks, err.Error())
+		rep.add("proxyProtocolTrustedNetworks", own.ProxyProtocolTrustedNetworks, err)
 	}
 	if low := own.OutboundLowWatermark; low >= own.OutboundHighWatermark {
 		rep.add("outboundLowWatermark", strconv.Itoa(low),
@@ -195,13 +195,13 @@ func checkServer(sn snapshot, rep *report) {
 // addr checks an address that may be unset.
 func (r *report) addr(key, addr string) {
 	if err := CheckAddr(networks.Bracketed(addr)); addr != "" && err != nil {
-		r.add(key, addr, err.Error())
+		r.add(key, addr, err)
 	}
 }
 
 func (r *report) addrs(key, list string) {
 	if _, err := SplitAddrs(list); err != nil {
-		r.add(key, list, err.Error())
+		r.add(key, list, err)
 	}
 }
 

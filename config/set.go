@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 
 	"skylark/internal/nearest"
+	"skylark/internal/wording"
 )
 
 // Set is the configuration of one server: several structs fed by one file (Java's Configuration). Its
@@ -125,19 +126,19 @@ func (s *Set) Override(key, value string) {
 	running := s.running.Load().clone()
 	s.next = s.next.clone() // it may share its structs with a published snapshot
 	for _, sn := range []snapshot{s.next, running} {
-		if known, want := sn.set(key, value); !known || want != "" {
-			panic(fmt.Sprintf("BUG: config: %s=%s: known %v, %s", key, value, known, want))
+		if known, want := sn.set(key, value); !known || want != nil {
+			panic(fmt.Sprintf("BUG: config: %s=%s: known %v, %v", key, value, known, want))
 		}
 	}
 	s.publish(running)
 }
 
-// set puts text into every struct that has the key. want is empty if all is well.
-func (sn snapshot) set(key, text string) (known bool, want string) {
+// set puts text into every struct that has the key. want is nil if all is well.
+func (sn snapshot) set(key, text string) (known bool, want error) {
 	for _, obj := range sn {
 		if f, ok := schemaOf(obj).find(key); ok {
 			known = true
-			if w := f.set(obj, text); w != "" {
+			if w := f.set(obj, text); w != nil {
 				want = w
 			}
 		}
@@ -176,13 +177,16 @@ func maskUnknown(key, value string) string {
 	return value
 }
 
-// hint names the nearest known key, if one is near.
-func (sn snapshot) hint(key string) string {
+// unknown refuses a key. With hint it names the nearest known key, if one is near.
+func (sn snapshot) unknown(key string, hint bool) error {
+	if !hint {
+		return wording.Errorf("unknown key")
+	}
 	var keys []string
 	for _, f := range sn.fields {
 		keys = append(keys, f.key)
 	}
-	return nearest.Hint(key, keys)
+	return wording.Errorf("%s%v", "unknown key", nearest.HintText(key, keys))
 }
 
 // Describe is the answer to GET_BROKER_CONFIG and its kin: "key=value\n" lines of all structs, sorted, keys

@@ -60,7 +60,7 @@ func (s *Settings) Change(r *rpc.Request) {
 		replyf(r, codec.RespNoPermission, "Can not update config in black list. %s", strings.Join(forbidden.Keys, ", "))
 		return
 	case err != nil:
-		r.ReplyError(codec.RespInvalidParameter, err.Error())
+		replyf(r, codec.RespInvalidParameter, "%v", err)
 		return
 	}
 	if len(changes) == 0 && len(s.unsaved) == 0 {

@@ -2,11 +2,12 @@
 package networks
 
 import (
-	"fmt"
 	"net"
 	"net/netip"
 	"slices"
 	"strings"
+
+	"skylark/internal/wording"
 )
 
 // Default is the network of a name server's listenPort, and of the addresses that servers use among themselves.
@@ -37,19 +38,19 @@ func Parse(list string, check func(value string) error) (values map[string]strin
 		name, value = strings.TrimSpace(name), strings.TrimSpace(value)
 		switch {
 		case value == "" || strings.Contains(value, "="):
-			return nil, fmt.Errorf("%.300q is not network=value; separate networks with a semicolon (;)", item)
+			return nil, wording.Errorf("%.300q is not network=value; separate networks with a semicolon (;)", item)
 		case name == "" || len(name) > maxNameBytes || strings.Trim(name, "abcdefghijklmnopqrstuvwxyz0123456789-") != "":
-			return nil, fmt.Errorf("%.64q is no network name: want 1 to %d of a-z, 0-9 and -", name, maxNameBytes)
+			return nil, wording.Errorf("%.64q is no network name: want 1 to %d of a-z, 0-9 and -", name, maxNameBytes)
 		case len(value) > maxValueBytes:
-			return nil, fmt.Errorf("network %s: want a value of at most %d bytes", name, maxValueBytes)
+			return nil, wording.Errorf("network %s: want a value of at most %d bytes", name, maxValueBytes)
 		case values[name] != "":
-			return nil, fmt.Errorf("network %s is given twice", name)
+			return nil, wording.Errorf("network %s is given twice", name)
 		case len(values) == maxNetworks:
-			return nil, fmt.Errorf("want at most %d networks", maxNetworks)
+			return nil, wording.Errorf("want at most %d networks", maxNetworks)
 		}
 		if check != nil {
 			if err := check(value); err != nil {
-				return nil, fmt.Errorf("network %s: %w", name, err)
+				return nil, wording.Errorf("network %s: %w", name, err)
 			}
 		}
 		if values == nil {
