@@ -20,6 +20,34 @@ type NameError struct{ Remark string }
 // Error is the remark for the answer.
 func (e *NameError) Error() string { return e.Remark }
 
+// Template returns Remark as a format and arguments for fmt.Sprintf, for translation.
+func (e *NameError) Template() (format string, args []any) {
+	for _, rule := range []nameRule{illegalTopic, illegalGroup, longTopic, longGroup, longRetryTopic} {
+		before, after, _ := strings.Cut(rule.of("\x00").Error(), "\x00")
+		if rest, ok := strings.CutPrefix(e.Remark, before); ok && strings.HasSuffix(rest, after) {
+			return rule.format, []any{strings.TrimSuffix(rest, after), rule.limit}
+		}
+	}
+	return "%s", []any{e.Remark}
+}
+
+// nameRule is a remark in which only the name varies, so a NameError needs no field for its arguments.
+type nameRule struct {
+	format string
+	limit  any
+}
+
+var (
+	illegalTopic   = nameRule{"The specified topic: %s, contains illegal characters, allowing only %s", "^[%|a-zA-Z0-9_-]+$"}
+	illegalGroup   = nameRule{"The specified group: %s, contains illegal characters, allowing only %s", illegalTopic.limit}
+	longTopic      = nameRule{"The specified topic: %s, is longer than topic max length: %d", MaxTopicLength}
+	longGroup      = nameRule{"The specified group: %s, is longer than group max length: %d", MaxGroupLength}
+	longRetryTopic = nameRule{"The specified topic is DLQ or Retry topic: %s, and it's longer than topic max length: %d",
+		MaxRetryTopicLength}
+)
+
+func (r nameRule) of(name string) error { return &NameError{fmt.Sprintf(r.format, name, r.limit)} }
+
 // ValidateTopic checks a topic name as Java's TopicValidator.validateTopic does: not blank, letters, digits
 // and %|_- only, at most MaxTopicLength characters, MaxRetryTopicLength for retry and dead-letter topics. The
 // error is a *NameError with Java's remark.
@@ -28,19 +56,16 @@ func ValidateTopic(topic string) error {
 		return &NameError{"The specified topic is blank."}
 	}
 	if !validNameChars(topic) {
-		return &NameError{fmt.Sprintf(
-			"The specified topic: %s, contains illegal characters, allowing only ^[%%|a-zA-Z0-9_-]+$", topic)}
+		return illegalTopic.of(topic)
 	}
 	if IsRetryTopic(topic) || IsDLQTopic(topic) {
 		if len(topic) > MaxRetryTopicLength {
-			return &NameError{fmt.Sprintf("The specified topic is DLQ or Retry topic: %s, and it's longer than "+
-				"topic max length: %d", topic, MaxRetryTopicLength)}
+			return longRetryTopic.of(topic)
 		}
 		return nil
 	}
 	if len(topic) > MaxTopicLength {
-		return &NameError{fmt.Sprintf("The specified topic: %s, is longer than topic max length: %d", topic,
-			MaxTopicLength)}
+		return longTopic.of(topic)
 	}
 	return nil
 }
@@ -51,12 +76,10 @@ func ValidateGroup(group string) error {
 		return &NameError{"The specified group is blank."}
 	}
 	if !validNameChars(group) {
-		return &NameError{fmt.Sprintf(
-			"The specified group: %s, contains illegal characters, allowing only ^[%%|a-zA-Z0-9_-]+$", group)}
+		return illegalGroup.of(group)
 	}
 	if len(group) > MaxGroupLength {
-		return &NameError{fmt.Sprintf("The specified group: %s, is longer than group max length: %d", group,
-			MaxGroupLength)}
+		return longGroup.of(group)
 	}
 	return nil
 }

@@ -61,6 +61,9 @@ func find(value any) *Text {
 	switch v := value.(type) {
 	case *Text:
 		return v
+	case interface{ Template() (string, []any) }: // from codec, which cannot import this package
+		format, args := v.Template()
+		return Textf(format, args...)
 	case interface{ Wording() error }: // an error that hides its cause from errors.Is
 		return find(v.Wording())
 	case interface{ Unwrap() error }:

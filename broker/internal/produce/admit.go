@@ -43,7 +43,7 @@ func (svc *Service) createTopic(cfg *settings, req *Request, isReply bool) (*top
 	h := &req.Header
 	name := string(h.Topic)
 	if err := codec.ValidateTopic(name); err != nil {
-		return nil, refusal.New(codec.RespInvalidParameter, err.Error())
+		return nil, refusal.Newf(codec.RespInvalidParameter, "%v", err)
 	}
 	if codec.IsSendForbidden(name) {
 		return nil, forbiddenTopicError(name)
