@@ -178,7 +178,7 @@ func decodeStrictly(node *yaml.Node, into any) error {
 	for _, key := range slices.Sorted(maps.Keys(fields)) {
 		switch value := fields[key]; {
 		case !slices.Contains(keys, key):
-			return errorf("line %d: unknown key %q%s", value.Line, key, nearest.Hint(key, keys))
+			return errorf("line %d: unknown key %q%s", value.Line, key, nearest.HintText(key, keys))
 		case key != "name" && value.ShortTag() == "!!float":
 			return errorf("line %d: %s is not a whole number", value.Line, value.Value)
 		}

@@ -94,7 +94,7 @@ func (s *Session) brokerNames(ctx context.Context, all []brokerSettings) (map[st
 
 func (run *application) addSetting(ctx context.Context, line int, spec *SettingSpec) (err error) {
 	if !slices.Contains(manifestKeys, spec.Name) {
-		return errorf("setting %q is not one of %v%s", spec.Name, manifestKeys, nearest.Hint(spec.Name, manifestKeys))
+		return errorf("setting %q is not one of %v%s", spec.Name, manifestKeys, nearest.HintText(spec.Name, manifestKeys))
 	}
 	if run.settings == nil {
 		if run.settings, err = run.s.allSettings(ctx); err == nil {

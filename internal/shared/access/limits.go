@@ -37,7 +37,8 @@ func MergeAttributes(old, changes map[string]string) (map[string]string, error) 
 		value := changes[key]
 		switch n, err := rate.Parse(key, value); {
 		case !slices.Contains(userAttributes, key):
-			return nil, wording.Errorf("attribute %.100q is not one of %v%s", key, userAttributes, nearest.Hint(key, userAttributes))
+			return nil, wording.Errorf("attribute %.100q is not one of %v%s", key, userAttributes,
+				nearest.HintText(key, userAttributes))
 		case value == "":
 			delete(merged, key)
 		case value == Unlimited:

@@ -124,7 +124,7 @@ func (s *Service) warnIfEmpty(f *plainFile) {
 	if len(f.content.Accounts)+len(f.content.Trusted) == 0 {
 		text, _ := textenc.DecodeYAML(string(f.data)) // it was parsed
 		s.o.Log.Warn("an ACL file admits nobody: it is empty, or has neither accounts nor globalWhiteRemoteAddresses"+
-			textenc.BlankHint(text), "file", f.name)
+			textenc.BlankHint(text).Error(), "file", f.name)
 	}
 }
 

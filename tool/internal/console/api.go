@@ -104,7 +104,7 @@ func (c *Console) addRoutes() {
 		if strings.HasPrefix(apiPrefix, r.URL.Path) {
 			return envelope{Data: routes}, nil
 		}
-		if hint := nearest.Hint(r.URL.Path, paths); hint != "" {
+		if hint := nearest.HintText(r.URL.Path, paths); hint.Error() != "" {
 			return envelope{}, refuse(http.StatusNotFound, "there is no such route%s", hint)
 		}
 		return envelope{}, refuse(http.StatusNotFound, "there is no such route; %s lists them", apiPrefix)
@@ -176,7 +176,7 @@ func readArguments(r *http.Request, how *common, args any) error {
 	for name, values := range query {
 		p, ok := params[name]
 		if !ok {
-			return ops.Invalidf("unknown parameter %q%s", name, nearest.Hint(name, slices.Collect(maps.Keys(params))))
+			return ops.Invalidf("unknown parameter %q%s", name, nearest.HintText(name, slices.Collect(maps.Keys(params))))
 		}
 		for _, value := range values {
 			if err := p.Set(value); err != nil {
