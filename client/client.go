@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"skylark/codec"
+	"skylark/internal/wording"
 )
 
 // Client keeps one connection for each address it has talked to.
@@ -61,7 +62,7 @@ func (c *Client) Conn(ctx context.Context, addr string) (*Conn, error) {
 		select {
 		case <-dialing:
 		case <-ctx.Done():
-			return nil, fmt.Errorf("client: connect to %s: %w", addr, ctx.Err())
+			return nil, wording.Errorf("client: connect to %s: %w", addr, ctx.Err())
 		}
 	}
 }
@@ -209,12 +210,15 @@ type ResponseError struct {
 }
 
 // Error gives Java's names of both codes.
-func (e *ResponseError) Error() string {
-	text := fmt.Sprintf("%s answered %s (%d)", codec.RequestCodeName(e.Request), codec.ResponseCodeName(e.Code), e.Code)
+func (e *ResponseError) Error() string { return e.Wording().Error() }
+
+// Wording returns the same text with the message id by which the console translates it.
+func (e *ResponseError) Wording() error {
+	request, code := codec.RequestCodeName(e.Request), codec.ResponseCodeName(e.Code)
 	if e.Remark == "" {
-		return text
+		return wording.Errorf("%s answered %s (%d)", request, code, e.Code)
 	}
-	return text + ": " + e.Remark
+	return wording.Errorf("%s answered %s (%d): %s", request, code, e.Code, e.Remark)
 }
 
 // IsResponse tells whether err is an answer with that code.

@@ -16,6 +16,7 @@ import (
 	"skylark/codec"
 	"skylark/internal/networks"
 	"skylark/internal/signature"
+	"skylark/internal/wording"
 )
 
 // Errors of a call. Errors of the network are wrapped in ErrClosed.
@@ -151,7 +152,7 @@ func Dial(ctx context.Context, addr string, o Options) (*Conn, error) {
 	defer cancel()
 	nc, err := TLSDialer(o.Dialer, o.TLS).DialContext(dctx, "tcp", networks.Bracketed(addr))
 	if err != nil {
-		return nil, fmt.Errorf("client: connect to %s: %w", addr, err)
+		return nil, wording.Errorf("client: connect to %s: %w", addr, err)
 	}
 	return NewConn(nc, o), nil
 }
@@ -229,7 +230,7 @@ func (c *Conn) gaveUp(ctx context.Context, req *codec.Command) error {
 // comes before it: with the answer, which is done's own, or with the connection's end. It runs on the reading
 // goroutine and does not wait. After an error it is not called.
 func (c *Conn) Go(req *codec.Command, done func(*codec.Command, error)) (opaque int32, err error) {
-	req.Opaque, req.Flag, req.Type = c.opaque.Add(1), 0, c.serializeFor(req)
+	req.Opaque, req.Flag, req.Type = c.opaque.Add(1), req.Flag&wording.Flag, c.serializeFor(req)
 	opaque = req.Opaque
 	c.mu.Lock()
 	switch {

@@ -1,11 +1,11 @@
 package client
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 
 	"skylark/codec"
+	"skylark/internal/wording"
 )
 
 // read splits what comes into frames and hands them out until the connection ends.
@@ -24,7 +24,7 @@ func (c *Conn) read() {
 			}
 		}
 		if err != nil {
-			c.close(fmt.Errorf("%w: read from %v: %w", ErrClosed, c.nc.RemoteAddr(), err))
+			c.close(wording.Errorf("%w: read from %v: %w", ErrClosed, c.nc.RemoteAddr(), err))
 			return
 		}
 	}

@@ -14,6 +14,7 @@ const (
 	FlagOneway   int32 = 1 << 1
 	// FlagRelayedOneway marks a client's one-way request that a proxy sends as a call. RocketMQ ignores it.
 	FlagRelayedOneway int32 = 1 << 8
+	// Bit 9 is taken by package wording.
 )
 
 // AnnouncedVersion is the MQVersion ordinal of V5_3_3 that every answer carries.

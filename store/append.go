@@ -8,6 +8,7 @@ import (
 
 	"skylark/codec"
 	"skylark/internal/clock"
+	"skylark/internal/wording"
 	"skylark/store/internal/base"
 	"skylark/store/internal/commitlog"
 	"skylark/store/internal/queue"
@@ -258,7 +259,7 @@ func (s *MessageStore) checkMessage(m *codec.Message, reserve reserveRule) PutRe
 	case len(m.Body) > s.o.Live().MaxMessageSize:
 		return illegal("body of %d bytes, maxMessageSize is %d", len(m.Body), s.o.Live().MaxMessageSize)
 	case len(m.Properties) > codec.MaxPropertiesBytes:
-		return PutResult{Status: PropertiesSizeExceeded, Err: fmt.Errorf("store: properties of %d bytes, at most %d",
+		return PutResult{Status: PropertiesSizeExceeded, Err: wording.Errorf("store: properties of %d bytes, at most %d",
 			len(m.Properties), codec.MaxPropertiesBytes)}
 	}
 	return PutResult{}

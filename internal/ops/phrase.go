@@ -3,6 +3,7 @@ package ops
 import (
 	"maps"
 
+	"skylark/client"
 	"skylark/codec"
 	"skylark/internal/wording"
 )
@@ -35,10 +36,9 @@ type refusalIDs wording.Table
 // keepPhrases keeps the ids that came with a response, and that of its client.ResponseError.
 func (s *Session) keepPhrases(req, resp *codec.Command) {
 	if field := resp.Get(wording.Field); resp.Code != codec.RespSuccess && resp.Remark != "" {
-		ids := wording.Read(resp)
-		text := ids.Sprintf("%s answered %s (%d): %s", codec.RequestCodeName(req.Code), codec.ResponseCodeName(resp.Code),
-			resp.Code, resp.Remark)
-		s.phrases.LoadOrStore([2]string{text, field}, refusalIDs(ids))
+		ids, refusal := wording.Read(resp), client.Check(req, resp)
+		ids.Add(refusal)
+		s.phrases.LoadOrStore([2]string{refusal.Error(), field}, refusalIDs(ids))
 	} else if field != "" {
 		s.phrases.LoadOrStore(field, wording.Read(resp))
 	}

@@ -58,7 +58,7 @@ func TestEveryStepOfALargePlanHasPhrases(t *testing.T) {
 
 func TestPhrasesLeaveOutRefusalsThatNoTextQuotes(t *testing.T) {
 	s, req := NewSession(Target{}), codec.NewRequest(codec.ReqGetBrokerConfig)
-	req.SetBool(wording.Field, true)
+	req.Flag |= wording.Flag
 	for _, name := range []string{"a", "b"} {
 		why := errorf("no %s", name)
 		s.keepPhrases(req, wording.Attach(req, codec.NewResponse(req, codec.RespSystemError, why.Error()), why))

@@ -136,7 +136,7 @@ func (s *Session) Call(ctx context.Context, b Broker, req *codec.Command) (*code
 	}
 	if s.Translated {
 		req = req.Clone()
-		req.SetBool(wording.Field, true) // before the signature, which covers every field
+		req.Flag |= wording.Flag
 	}
 	resp, err := s.Client.Do(ctx, b.Addr, s.signed(req))
 	if s.Translated && resp != nil {

@@ -10,7 +10,10 @@ import (
 	"skylark/codec"
 )
 
-// Field asks for phrases in a request, with any value. In the response it has them as a JSON list of at most maxFieldBytes.
+// Flag is the bit of a request that asks for phrases. RocketMQ ignores it. Unlike a field, it costs a send no search.
+const Flag int32 = 1 << 9
+
+// Field has the phrases of a response as a JSON list of at most maxFieldBytes.
 const Field = "skylarkPhrases"
 
 const maxFieldBytes = 32 << 10
@@ -33,7 +36,7 @@ func (p Phrase) english() string {
 // Attach returns resp with the phrases of texts, an error or a Table, if req asks for them. It takes only those whose
 // whole text is in the remark or the JSON body, so the field reveals nothing that was cut off or left out.
 func Attach(req, resp *codec.Command, texts any) *codec.Command {
-	if texts == nil || req.Lookup(Field) == nil {
+	if texts == nil || req.Flag&Flag == 0 {
 		return resp
 	}
 	all, list := Table{}, []byte(nil)

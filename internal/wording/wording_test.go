@@ -15,7 +15,7 @@ import (
 
 func respond(remark string, texts any) *codec.Command {
 	req := codec.NewRequest(codec.ReqGetBrokerConfig)
-	req.SetBool(Field, true)
+	req.Flag |= Flag
 	return Attach(req, codec.NewResponse(req, codec.RespSystemError, remark), texts)
 }
 

@@ -265,7 +265,7 @@ func (node *Node) PassToMaster(cmd *codec.Command, from netip.Addr) (*codec.Comm
 // Commit waits until a tool's change of the shared tables is in the log, and confirmed as a message would be.
 func (node *Node) Commit() error {
 	if err := node.o.State.Sync(); err != nil {
-		return refusal.New(codec.RespSystemError, "the change is not confirmed: "+err.Error())
+		return refusal.Newf(codec.RespSystemError, "the change is not confirmed: %v", err)
 	}
 	if node.o.Self.IsSlave() && !node.link.is(loggingMaster) && (node.controlled == nil || node.Linked()) {
 		return nil // it was meant for this broker alone

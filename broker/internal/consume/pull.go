@@ -7,6 +7,7 @@ import (
 	"skylark/broker/consumerfilter"
 	"skylark/broker/group"
 	"skylark/broker/internal/clients"
+	"skylark/broker/internal/refusal"
 	"skylark/broker/offset"
 	"skylark/broker/pop"
 	"skylark/broker/topic"
@@ -49,6 +50,7 @@ type Result struct {
 	Tag    uint64
 	Code   int
 	Remark string
+	Cause  error // a refusal with Code, Remark and message ids, or nil
 	Header codec.PullResponse
 	// Messages is nil unless Code is success. The Responder may take the segments over.
 	Messages *zerocopy.Segments
@@ -356,6 +358,12 @@ func (q *Pull) refuse(code int, remark string, forbidden int32) (ok bool, outcom
 	}
 	q.respond(code, remark, nil)
 	return false, pullAnswered
+}
+
+// refusef is refuse for a remark that the console translates.
+func (q *Pull) refusef(code int, forbidden int32, format string, args ...any) (ok bool, outcome pullOutcome) {
+	q.result.Cause = refusal.Newf(code, format, args...)
+	return q.refuse(code, q.result.Cause.Error(), forbidden)
 }
 
 func (q *Pull) count() {

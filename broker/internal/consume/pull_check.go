@@ -21,8 +21,8 @@ func (q *Pull) check() (ok bool, outcome pullOutcome) {
 		}
 	}
 	if q.cfg.Broker.BrokerPermission&codec.PermRead == 0 {
-		return q.refuse(codec.RespNoPermission, fmt.Sprintf("the broker[%s] pulling message is forbidden",
-			svc.o.Self.Addr.Text), codec.ForbiddenBroker)
+		return q.refusef(codec.RespNoPermission, codec.ForbiddenBroker, "the broker[%s] pulling message is forbidden",
+			svc.o.Self.Addr.Text)
 	}
 	if q.Lite && !q.cfg.Broker.LitePullMessageEnable {
 		return q.refuse(codec.RespNoPermission, fmt.Sprintf("the broker[%s] for lite pull consumer is forbidden",
@@ -59,15 +59,13 @@ func (q *Pull) check() (ok bool, outcome pullOutcome) {
 	switch q.topic = t; {
 	case t == nil:
 		q.noteDeleted()
-		return q.refuse(codec.RespTopicNotExist, fmt.Sprintf("topic[%s] not exist, apply first please! %s", h.Topic,
-			refusal.FAQ), 0)
+		return q.refusef(codec.RespTopicNotExist, 0, "topic[%s] not exist, apply first please! %s", h.Topic, refusal.FAQ)
 	case t.Config.Perm&codec.PermRead == 0:
-		return q.refuse(codec.RespNoPermission, fmt.Sprintf("the topic[%s] pulling message is forbidden", t.Name),
-			codec.ForbiddenTopic)
+		return q.refusef(codec.RespNoPermission, codec.ForbiddenTopic, "the topic[%s] pulling message is forbidden", t.Name)
 	case h.QueueID < 0 || h.QueueID >= t.Config.ReadQueueNums && !q.elsewhere() && !q.finishesCopy():
-		return q.refuse(codec.RespInvalidParameter, fmt.Sprintf(
+		return q.refusef(codec.RespInvalidParameter, 0,
 			"queueId[%d] is illegal, topic:[%s] topicConfig.readQueueNums:[%d] consumer:[%s]", h.QueueID, t.Name,
-			t.Config.ReadQueueNums, q.Conn.RemoteAddr()), 0)
+			t.Config.ReadQueueNums, q.Conn.RemoteAddr())
 	}
 	if h.SysFlag&codec.PullFlagSubscription != 0 {
 		return q.ownSubscription()

@@ -79,8 +79,7 @@ func (svc *Service) SendBack(h *codec.ConsumerSendMsgBackRequestHeader, owner st
 		return 0, nil // its topic was deleted
 	}
 	if put.Status != store.PutOK {
-		_, why := refusal.OfPut(&put)
-		return 0, refusal.New(codec.RespSystemError, put.Status.String()+": "+why)
+		return 0, refusal.Newf(codec.RespSystemError, "%v: %v", put.Status, refusal.Put(&put))
 	}
 	svc.rememberCopy(key, storedCopy{at: put.PhyOffset, end: put.EndOffset, storeTime: put.StoreTimestamp})
 	svc.o.Delivery.CountPut(t, m, &put, 0)

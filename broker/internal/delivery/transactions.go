@@ -27,7 +27,7 @@ func (svc *Service) EndTransaction(e *transaction.End, remote netip.AddrPort) (s
 			int64(e.PhyOffset), "queueOffset", int64(e.QueueOffset), "remote", remote, "error", err)
 		return 0, endError(err)
 	case put.Status != store.PutOK:
-		code, remark := refusal.OfPut(&put)
+		code, remark := refusal.Of(refusal.Put(&put))
 		svc.o.Log.Warn("transaction not ended", "group", string(e.Group), "msgId", string(e.MsgID), "code", code, "remark", remark)
 		return 0, refusal.New(code, remark)
 	}

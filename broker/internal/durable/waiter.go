@@ -87,7 +87,7 @@ func (w *Waiter) Confirm(end store.PhyOffset, done func(error)) {
 		w.o.State.Append(end == 0, func(recorded store.PhyOffset, err error) {
 			defer w.o.InFlight.Done()
 			if err != nil {
-				done(refusal.New(codec.RespSystemError, "the change is not confirmed: "+err.Error()))
+				done(refusal.Newf(codec.RespSystemError, "the change is not confirmed: %v", err))
 				return
 			}
 			await(max(end, recorded))
@@ -141,5 +141,5 @@ func unconfirmed(status store.PutStatus) error {
 	case store.FlushDiskTimeout:
 		return ErrFlushTimeout
 	}
-	return refusal.New(codec.RespSystemError, "the change is not confirmed: "+status.String())
+	return refusal.Newf(codec.RespSystemError, "the change is not confirmed: %v", status)
 }

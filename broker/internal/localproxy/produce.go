@@ -32,7 +32,7 @@ var senders = sync.Pool{New: func() any {
 }}
 
 // Respond implements produce.Responder.
-func (s *sender) Respond(_ uint64, resp *codec.SendResponse) {
+func (s *sender) Respond(_ uint64, resp *codec.SendResponse, _ error) {
 	s.sent = backend.Sent{QueueOffset: resp.QueueOffset, PhyOffset: resp.PhyOffset, RecallHandle: string(resp.RecallHandle)}
 	if s.err = nil; resp.Code != codec.RespSuccess {
 		s.err = refusal.New(resp.Code, cmp.Or(resp.Remark, codec.ResponseCodeName(resp.Code)))

@@ -15,6 +15,7 @@ import (
 	"skylark/internal/budget"
 	"skylark/internal/latency"
 	"skylark/internal/shared/access"
+	"skylark/internal/wording"
 	"skylark/reactor"
 	"skylark/store"
 )
@@ -44,7 +45,7 @@ type Caller struct {
 
 // Responder receives the outcome of each request that Batch.Add accepted. resp is valid only during the call.
 type Responder interface {
-	Respond(tag uint64, resp *codec.SendResponse)
+	Respond(tag uint64, resp *codec.SendResponse, cause error) // cause is behind the remark, or nil
 }
 
 // Batch appends the sends that arrived together under one lock, and lets them wait for one flush. The caller owns and
@@ -140,7 +141,7 @@ func (batch *Batch) Add(req *Request) error {
 	}
 	if dead && isDeadLetterOf(m.Properties, t.Name) { // a copy would come to the group again, without end
 		if w := batch.pending(t); !w.oneway {
-			batch.respond(codec.RespSuccess, "", &w)
+			batch.respond(codec.RespSuccess, nil, &w)
 		}
 		return nil
 	}
@@ -268,9 +269,10 @@ func (batch *Batch) answer(w *pendingSend) {
 	svc := batch.svc
 	if w.put.Status != store.PutOK {
 		if !w.oneway {
-			code, remark := refusal.OfPut(&w.put)
+			cause := refusal.Put(&w.put)
+			code, remark := refusal.Of(cause)
 			batch.caller.Responder.Respond(w.tag, &codec.SendResponse{Code: code, Remark: remark,
-				Region: batch.cfg.Broker.RegionId, TraceOn: batch.cfg.Broker.TraceOn})
+				Region: batch.cfg.Broker.RegionId, TraceOn: batch.cfg.Broker.TraceOn}, cause)
 		}
 		return
 	}
@@ -293,14 +295,16 @@ func (batch *Batch) settle(w *pendingSend) {
 		batch.end = max(batch.end, w.put.EndOffset)
 		batch.waiting = append(batch.waiting, *w)
 	default:
-		batch.respond(codec.RespSuccess, "", w)
+		batch.respond(codec.RespSuccess, nil, w)
 	}
 }
 
 // respond passes the response for a stored message to the Responder.
-func (batch *Batch) respond(code int, remark string, w *pendingSend) {
+func (batch *Batch) respond(code int, cause error, w *pendingSend) {
 	rs := &batch.resp
-	rs.Code, rs.Remark = code, remark
+	if rs.Code, rs.Remark = code, ""; cause != nil {
+		rs.Remark = cause.Error()
+	}
 	rs.StoreHost = batch.svc.o.Self.StoreHost()
 	rs.PhyOffset, rs.QueueID, rs.QueueOffset = w.put.PhyOffset, w.queueID, w.put.QueueOffset
 	if w.static != nil {
@@ -315,7 +319,7 @@ func (batch *Batch) respond(code int, remark string, w *pendingSend) {
 		rs.BatchUniqID = rs.TransactionID
 	}
 	rs.Region, rs.TraceOn = batch.cfg.Broker.RegionId, batch.cfg.Broker.TraceOn
-	batch.caller.Responder.Respond(w.tag, rs)
+	batch.caller.Responder.Respond(w.tag, rs, cause)
 }
 
 // Finish appends the staged messages, wakes their consumers and returns the number of responses that wait for durability.
@@ -350,16 +354,16 @@ func (batch *Batch) chargeWait() {
 
 // Complete responds to the requests that waited for durability.
 func (batch *Batch) Complete(status store.PutStatus) {
-	code, remark := refusal.PutCode(status), ""
+	code, cause := refusal.PutCode(status), error(nil)
 	if status == store.ServiceNotAvailable {
-		_, remark = refusal.OfPut(&store.PutResult{Status: status, Err: batch.svc.o.Store.NotDurable()})
+		cause = refusal.Put(&store.PutResult{Status: status, Err: batch.svc.o.Store.NotDurable()})
 	}
 	mayBeLost := !batch.svc.o.Durable.Lasts(status) && status != store.ServiceNotAvailable
 	for i := range batch.waiting {
 		if w := &batch.waiting[i]; mayBeLost && holdsFailures(w.topic) {
-			batch.respond(codec.RespSystemError, "the message is not confirmed: "+status.String(), w)
+			batch.respond(codec.RespSystemError, wording.Errorf("the message is not confirmed: %v", status), w)
 		} else {
-			batch.respond(code, remark, w)
+			batch.respond(code, cause, w)
 		}
 	}
 }

@@ -74,8 +74,7 @@ func (svc *Service) Recall(h *codec.RecallMessageRequestHeader, remote netip.Add
 	}
 	put := svc.o.Store.AppendFromReserve(m)
 	if put.Status != store.PutOK {
-		_, remark := refusal.OfPut(&put)
-		return "", 0, refusal.New(codec.RespSystemError, "recall failed, execute error: "+remark)
+		return "", 0, refusal.Newf(codec.RespSystemError, "recall failed, execute error: %v", refusal.Put(&put))
 	}
 	if t := svc.o.Topics.Get(codec.TimerTopic); t != nil {
 		svc.o.Delivery.CountStored(t, "", 0, &put, put.StoreTimestamp-began)

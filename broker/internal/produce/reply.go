@@ -76,8 +76,7 @@ func (svc *Service) storeReply(msg *reply.Reply, t *topic.Topic, w *pendingReply
 	m, err := svc.replyMessage(msg, t, w.QueueID)
 	if err == nil {
 		if w.Put = svc.o.Store.Append(m); w.Put.Status != store.PutOK {
-			_, remark := refusal.OfPut(&w.Put)
-			err = errors.New(remark)
+			err = refusal.Put(&w.Put)
 		}
 	}
 	if err != nil {

@@ -14,7 +14,7 @@ import (
 
 type responses map[uint64]codec.SendResponse
 
-func (rs responses) Respond(tag uint64, resp *codec.SendResponse) { rs[tag] = *resp }
+func (rs responses) Respond(tag uint64, resp *codec.SendResponse, _ error) { rs[tag] = *resp }
 
 func begin(e *servicetest.Env, mayWait bool) (*Batch, responses) {
 	svc := New(Options{Statics: e.Statics,

@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"skylark/codec"
+	"skylark/internal/wording"
 	"skylark/store"
 )
 
@@ -31,9 +32,6 @@ func PutCode(s store.PutStatus) int {
 		return codec.RespSystemError
 	}
 }
-
-// OfPut returns the code and remark of Put.
-func OfPut(put *store.PutResult) (code int, remark string) { return Of(Put(put)) }
 
 // Put returns the refusal of a failed append. The remark is Java's text followed by the cause.
 func Put(put *store.PutResult) error {
@@ -67,7 +65,7 @@ func Put(put *store.PutResult) error {
 		remark = "UNKNOWN_ERROR"
 	}
 	if put.Err != nil {
-		return Newf(code, remark+"%s", " ("+put.Err.Error()+")")
+		return Newf(code, remark+"%s", wording.Textf(" (%v)", put.Err))
 	}
-	return New(code, remark)
+	return Newf(code, remark+"%s", "")
 }

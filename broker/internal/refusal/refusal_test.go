@@ -31,9 +31,9 @@ func TestCodesOfErrors(t *testing.T) {
 }
 
 func TestFullDiskSendsTheClientToAnotherBroker(t *testing.T) {
-	code, remark := OfPut(&store.PutResult{Status: store.CreateMappedFileFailed, Err: io.EOF})
+	code, remark := Of(Put(&store.PutResult{Status: store.CreateMappedFileFailed, Err: io.EOF}))
 	require.Equal(t, codec.RespSystemError, code)
 	require.Equal(t, "create mapped file failed, server is busy or broken. (EOF)", remark)
-	code, _ = OfPut(&store.PutResult{Status: store.CreateMappedFileFailed, Err: store.ErrDiskFull})
+	code, _ = Of(Put(&store.PutResult{Status: store.CreateMappedFileFailed, Err: store.ErrDiskFull}))
 	require.Equal(t, codec.RespServiceNotAvailable, code)
 }

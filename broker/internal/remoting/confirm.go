@@ -16,9 +16,11 @@ func whenConfirmed(r *rpc.Request, w *durable.Waiter, end store.PhyOffset, resp 
 		return resp
 	}
 	d := r.Defer()
+	resp.flag = r.Cmd.Flag
 	w.Confirm(end, func(err error) {
-		if err != nil {
+		if flag := resp.flag; err != nil {
 			resp = result(err)
+			resp.flag = flag
 		}
 		if errors.Is(err, durable.ErrFlushTimeout) && d.Code != codec.ReqBatchAckMessage &&
 			d.Code != codec.ReqChangeMessageInvisibleTime {

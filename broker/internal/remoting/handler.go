@@ -4,6 +4,7 @@ import (
 	"skylark/codec"
 	"skylark/internal/reqbody"
 	"skylark/internal/shared/reqtable"
+	"skylark/internal/wording"
 	"skylark/reactor/rpc"
 )
 
@@ -62,11 +63,14 @@ func decodeBody(r *rpc.Request, v any, code int, what string) bool {
 
 // tagOf packs what a response needs from its request into the tag that services pass through.
 func tagOf(cmd *codec.Command) uint64 {
-	return uint64(cmd.Code)<<40 | uint64(cmd.Type)<<32 | uint64(uint32(cmd.Opaque))
+	return uint64(cmd.Code)<<40 | uint64(cmd.Flag&wording.Flag)<<flagShift | uint64(cmd.Type)<<32 | uint64(uint32(cmd.Opaque))
 }
+
+// flagShift puts wording.Flag at bit 39 of a tag.
+const flagShift = 30
 
 func codeOfTag(tag uint64) int { return int(tag >> 40) }
 
 func splitTag(tag uint64) (typ codec.SerializeType, opaque int32) {
-	return codec.SerializeType(uint8(tag >> 32)), int32(tag)
+	return codec.SerializeType(tag >> 32 & 0x7f), int32(tag)
 }

@@ -63,6 +63,9 @@ func newPullWriter() consume.Writer { return pullWriter{outboxes.Get().(*reactor
 const maxHeapTransferBytes = 1 << 20
 
 func (w pullWriter) Respond(res *consume.Result) error {
+	if res.Cause != nil && result(res.Cause).appendWorded(w.out, res.Tag) {
+		return nil
+	}
 	typ, opaque := splitTag(res.Tag)
 	start, size := len(w.out.Buffer()), 0
 	if res.Messages != nil {

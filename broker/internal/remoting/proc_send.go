@@ -100,7 +100,7 @@ func (p *sendProcessor) refuse(r *rpc.Request, err error) {
 	if resp.Code == codec.RespSystemBusy { // old clients need another code to try the next broker
 		resp.Code = codec.RetryCode(r.Cmd)
 	}
-	if r.Cmd.Lookup(wording.Field) != nil {
+	if r.Cmd.Flag&wording.Flag != 0 {
 		failure(resp.Code, resp.Remark).worded(err).send(r)
 		return
 	}
@@ -117,11 +117,13 @@ func knownCode(code int, before55 bool) int {
 }
 
 // Respond implements produce.Responder.
-func (st *sendTurn) Respond(tag uint64, resp *codec.SendResponse) {
+func (st *sendTurn) Respond(tag uint64, resp *codec.SendResponse, cause error) {
 	st.timed.Answered(codeOfTag(tag), resp.Code)
 	typ, opaque := splitTag(tag)
 	resp.Code = knownCode(resp.Code, st.before55)
-	st.out.SetBuffer(codec.AppendSendResponse(st.out.Buffer(), typ, opaque, resp))
+	if cause == nil || !failure(resp.Code, resp.Remark).worded(cause).appendWorded(st.out, tag) {
+		st.out.SetBuffer(codec.AppendSendResponse(st.out.Buffer(), typ, opaque, resp))
+	}
 }
 
 // FinishTurn implements rpc.Finisher. Responses that wait for durability leave later, in one write.

@@ -5,6 +5,7 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/wording"
+	"skylark/reactor"
 	"skylark/reactor/rpc"
 )
 
@@ -17,6 +18,7 @@ type response struct {
 	body   []byte
 	texts  any // for wording.Attach
 	none   bool
+	flag   int32 // of the request, for sendDeferred
 }
 
 type field struct{ key, value string }
@@ -61,7 +63,8 @@ func (resp response) with(key, value string) response {
 	return resp
 }
 
-func (resp response) fill(cmd *codec.Command) *codec.Command {
+func (resp response) to(req *codec.Command) *codec.Command {
+	cmd := codec.NewResponse(req, resp.code, resp.remark)
 	if resp.header != nil {
 		codec.EncodeHeader(cmd, resp.header)
 	}
@@ -69,15 +72,25 @@ func (resp response) fill(cmd *codec.Command) *codec.Command {
 		cmd.Set(f.key, f.value)
 	}
 	cmd.Body = resp.body
-	return cmd
+	return wording.Attach(req, cmd, resp.texts)
 }
 
 func (resp response) send(r *rpc.Request) {
 	if !resp.none {
-		r.Reply(wording.Attach(r.Cmd, resp.fill(codec.NewResponse(r.Cmd, resp.code, resp.remark)), resp.texts))
+		r.Reply(resp.to(r.Cmd))
 	}
 }
 
+// appendWorded appends the response and returns true if the request with this tag has asked for phrases.
+func (resp response) appendWorded(out *reactor.Outbox, tag uint64) bool {
+	req := codec.Command{Flag: int32(tag>>flagShift) & wording.Flag}
+	if req.Type, req.Opaque = splitTag(tag); req.Flag != 0 {
+		out.SetBuffer(resp.to(&req).AppendTo(out.Buffer()))
+	}
+	return req.Flag != 0
+}
+
 func (resp response) sendDeferred(d rpc.Deferred) {
-	_ = d.Reply(resp.fill(d.Response(resp.code, resp.remark))) // a closed connection needs no response
+	req := codec.Command{Type: d.Type, Opaque: d.Opaque, Flag: resp.flag}
+	_ = d.Reply(resp.to(&req)) // a closed connection needs no response
 }

@@ -18,7 +18,7 @@ import (
 
 func requirePhrase(p *Peer, req *codec.Command, id string, args ...string) *codec.Command {
 	p.T.Helper()
-	req.SetBool(wording.Field, true)
+	req.Flag |= wording.Flag
 	resp := p.Do(req)
 	for _, phrase := range wording.Read(resp) {
 		if phrase.ID == id && slices.Equal(phrase.Args, args) {
@@ -46,6 +46,11 @@ func TestOnlyThoseWhoAskGetPhrases(t *testing.T) {
 	f(SendRequest(codec.ScheduleTopic, 0, "", []byte("x")), "Sending message to topic[{}] is forbidden.", codec.ScheduleTopic)
 	f(Request(codec.ReqUpdateBrokerConfig, nil, []byte("rocketmqHome=x")), "Can not update config in black list. {}",
 		"rocketmqHome")
+	f(Request(codec.ReqUpdateBrokerConfig, nil, []byte("deleteWhe=1\nlistenPort=x")), "; did you mean {}?", "deleteWhen")
+	long := strings.Repeat("t", 128)
+	f(SendRequest(long, 0, "", []byte("x")), "The specified topic: {}, is longer than topic max length: {}", long, "127")
+	b.CreateTopic("W", 1, codec.PermWrite)
+	f(PullRequest("g", "W", 0, 0, 0), "the topic[{}] pulling message is forbidden", "W")
 }
 
 func TestFailedAppendHasAPhrase(t *testing.T) {
@@ -55,6 +60,32 @@ func TestFailedAppendHasAPhrase(t *testing.T) {
 	java, cause, _ := strings.Cut(remark, " (")
 	require.Contains(t, java, "timer message illegal")
 	require.Equal(t, remark, requirePhrase(b.Peer, req, java+"{}", " ("+cause).Remark)
+}
+
+func TestCauseOfAFailedAppendHasAPhrase(t *testing.T) {
+	b := StartBroker(t, "")
+	for _, props := range []string{"", "TRAN_MSG\x01true\x02PGROUP\x01p\x02"} { // a half message fails after it is accepted
+		req := SendRequest("T", 0, props+"a\x01"+strings.Repeat("x", 40000)+"\x02", []byte("x"))
+		plain := b.Do(req.Clone())
+		require.Nil(t, plain.Lookup(wording.Field))
+		_, size, _ := strings.Cut(plain.Remark, "properties of ")
+		size, _, _ = strings.Cut(size, " ")
+		worded := requirePhrase(b.Peer, req, "store: properties of {} bytes, at most {}", size, "32767")
+		require.Equal(t, []any{plain.Code, plain.Remark}, []any{worded.Code, worded.Remark})
+	}
+}
+
+func TestDeferredRefusalHasAPhrase(t *testing.T) {
+	_, master, b, c := StartQuorum(t, "")
+	master.Pull("T", 0, 0) // creates the group
+	b.Stop()
+	c.Stop()
+	master.Eventually(func() bool { return master.Cluster.AutoSwitchHA().InSyncReplicas() == 1 })
+	req := Request(codec.ReqUpdateConsumerOffset,
+		&codec.UpdateConsumerOffsetRequestHeader{ConsumerGroup: "g", Topic: "T", CommitOffset: 1}, nil)
+	req.Flag |= wording.Flag
+	resp := master.Do(req)
+	require.Equal(t, "the change is not confirmed: {}", wording.Read(resp)[resp.Remark].ID, resp.Remark)
 }
 
 func TestSlavePassesOnThePhrasesOfItsMaster(t *testing.T) {

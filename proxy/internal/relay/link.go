@@ -18,6 +18,7 @@ import (
 	"skylark/internal/shared/resperr"
 	"skylark/internal/shared/servertls"
 	"skylark/internal/socket"
+	"skylark/internal/wording"
 	"skylark/reactor/rpc"
 )
 
@@ -108,7 +109,7 @@ func (k *link) add(cmd *codec.Command, c *call) error {
 	}
 	k.calls[opaque] = *c
 	k.arm(c.deadline)
-	var flag int32
+	flag := cmd.Flag & wording.Flag
 	if cmd.IsOneway() {
 		flag = codec.FlagRelayedOneway
 	}

@@ -11,6 +11,7 @@ import (
 
 	"skylark/codec"
 	"skylark/internal/shared/access"
+	"skylark/internal/wording"
 )
 
 // unconnectedLink queues its requests, and gets its responses from the test.
@@ -34,6 +35,17 @@ func (k *link) ask(t *testing.T, remark string, results chan<- string) []byte {
 	require.NoError(t, req.Decode(f))
 	k.unsent = nil
 	return codec.NewResponse(req, codec.RespSuccess, remark).AppendTo(nil)
+}
+
+func TestRequestForPhrasesIsPassedOn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k, req := unconnectedLink(), &codec.Command{Flag: wording.Flag | codec.FlagRelayedOneway}
+		require.NoError(t, k.add(req, &call{deadline: uptime() + time.Minute}))
+		f, _, _, err := codec.SplitFrame(k.unsent.b, codec.MaxFrameBytes)
+		require.NoError(t, err)
+		require.NoError(t, req.Decode(f))
+		require.Equal(t, wording.Flag, req.Flag)
+	})
 }
 
 func TestLateResponseConfirmsNoOtherRequest(t *testing.T) {
