@@ -44,6 +44,19 @@ func TestRemarksOfBrokersHaveIDs(t *testing.T) {
 	f(400, "message/list?topic=T&where=a='b:+c", "string {} is not closed", "'b: c")
 	f(400, "message/list?topic=T&where=a=1+b", "the condition is wrong at position {} ({}): {}",
 		"5", "a=1 ▸b", "expected AND, OR or the end")
+	f(400, `config/set {"key":"deleteWhen","value":"99"}`, "{} is not an hour from 00 to 23", `"99"`)
+	f(400, `config/set {"key":"namesrvAddr","value":"mq"}`, "{} is not host:port", `"mq"`)
+	f(400, `config/set {"key":"listenPort","value":"-1"}`, "want a whole number from {} to {}", "0", "65535")
+	f(400, `apply {"manifest":"settings: [{name: networkAddrs, value: a=b}]"}`, "{} is not host:port", `"b"`)
+	f(400, `apply {"manifest":"settings: [{name: networkAddr, value: a}]"}`, "; did you mean {}?", "networkAddrs")
+	f(400, `apply {"manifest":"topics: [{nam: a}]"}`, "; did you mean {}?", "name")
+	f(400, `apply {"manifest":"topics:\n\t- name: a"}`, "; line {} has a tab; indent with spaces", "2")
+	f(400, "topic/list?limi=1", "; did you mean {}?", "limit")
+	f(404, "topic/lisst", "; did you mean {}?", apiPrefix+"topic/list")
+	for _, kind := range []string{"topic", "group"} {
+		f(400, kind+`/create {"`+kind+`":"a: b"}`, "The specified "+kind+": {}, contains illegal characters, allowing only {}",
+			"a: b", "^[%|a-zA-Z0-9_-]+$")
+	}
 	require.Contains(t, v.expect(200, `config/set {"key":"flushDiskType","value":"SYNC_FLUSH"}`, user).Body.String(),
 		`"id":"not kept over a restart, because {}: {}"`)
 	user = basic("ann:sesame")
@@ -54,17 +67,19 @@ func TestRemarksOfBrokersHaveIDs(t *testing.T) {
 // serverTexts returns the message ids in the source of brokers and console, and all its texts.
 func serverTexts(t *testing.T) (ids, texts map[string]bool) {
 	ids, texts = map[string]bool{}, map[string]bool{}
-	keepsID := regexp.MustCompile(`^(wording|ids)\.|\b(New|[iI]nvalid|notFound|conflict|reply|error|phrase|text|warn)f$|` +
+	keepsID := regexp.MustCompile(`^(wording|ids)\.|\b(New|[iI]nvalid|notFound|conflict|reply|refuse|error|phrase|text|warn)f$|` +
 		`^(p|lx)\.fail$`)
 	visit := func(n ast.Node) bool {
 		if call, ok := n.(*ast.CallExpr); ok && keepsID.MatchString(types.ExprString(call.Fun)) {
 			for _, arg := range call.Args {
 				ids[template(arg, func(ast.Expr) {})] = true
 			}
+		} else if rule, ok := n.(*ast.CompositeLit); ok && rule.Type != nil && types.ExprString(rule.Type) == "nameRule" {
+			ids[template(rule.Elts[0], func(ast.Expr) {})] = true
 		}
 		return true
 	}
-	for dir := range strings.FieldsSeq("broker codec config filter internal store tool/internal/console") {
+	for dir := range strings.FieldsSeq("broker client codec config filter internal store tool/internal/console") {
 		require.NoError(t, filepath.WalkDir("../../../"+dir, func(file string, _ fs.DirEntry, err error) error {
 			if strings.HasSuffix(file, ".go") && !strings.Contains(file, "test") {
 				tree, err := parser.ParseFile(token.NewFileSet(), file, nil, parser.SkipObjectResolution)

@@ -18,7 +18,7 @@ import (
 )
 
 var (
-	formatVerb = regexp.MustCompile(`%(\[\d\])?[-+#.*\d]*[dfqsvwxg]`)
+	formatVerb = regexp.MustCompile(`%(\[\d\])?[-+#.*\d]*[dfqsvwxgU]`)
 	prose      = regexp.MustCompile(`(^|[ (])[A-Za-z]{2,}[,:;]? | [a-z]{2,}($|[.,;)])`)
 	// joint matches an id without words whose punctuation differs in Chinese.
 	joint          = regexp.MustCompile(`\{\}[:;] \{\}`)

@@ -1,7 +1,7 @@
 /**
  * The remarks of brokers and the errors of libraries, in Chinese. The keys are message ids, and the only ones that are also
  * matched against a text that comes without an id, as from RocketMQ. They have the form of those in zh-server.js.
- * "matched only" marks a key that is no id in this release.
+ * "matched only" marks a key that is no id in this release, and says whose text it is.
  * @type {Record<string, string>}
  */
 export default {
@@ -34,47 +34,46 @@ export default {
   "{}, not {}": '{}，而不是 {}',
 
   // Settings, connections and files
-  "{}={}: {} is not an hour from 00 to 23": '{}={}：{} 不是 00 到 23 之间的小时', // matched only
-  "{}={}: {} is not an hour; separate hours with a semicolon": '{}={}：{} 不是小时；多个小时请用分号分隔', // matched only
-  "{}={}: {} is not a number with one of the units s, m, h, d": '{}={}：{} 应为数字加单位 s、m、h 或 d', // matched only
-  "{}={}: {} is not host:port": '{}={}：{} 的格式应为 host:port', // matched only
-  "{}={}: {} is not host:port; in a list, separate addresses with a semicolon (;)": '{}={}：{} 的格式应为 host:port；多个地址请用分号（;）分隔', // matched only
-  "{}={}: {} has no port from 1 to 65535": '{}={}：{} 缺少 1 到 65535 之间的端口', // matched only
-  "client: connect to {}: dial tcp {}: connect: connection refused": '{0} 拒绝连接', // matched only
-  "client: connection closed: read from {}: {}": '与 {} 的连接已断开：{}', // matched only
+  "{} is not an hour from 00 to 23": '{} 不是 00 到 23 之间的小时',
+  "{} is not an hour; separate hours with a semicolon": '{} 不是小时；多个小时请用分号分隔',
+  "{} is not a number with one of the units s, m, h, d": '{} 应为数字加单位 s、m、h 或 d',
+  "{} is not host:port": '{} 的格式应为 host:port',
+  "{} is not host:port; in a list, separate addresses with a semicolon (;)": '{} 的格式应为 host:port；多个地址请用分号（;）分隔',
+  "{} has no port from 1 to 65535": '{} 缺少 1 到 65535 之间的端口',
+  "network {}: {}": '网络 {}：{}',
+  "client: connect to {}: {}": '无法连接 {}：{}',
+  "dial tcp {}: connect: connection refused": '{} 拒绝连接', // matched only: Go
+  "client: connection closed: read from {}: {}": '与 {} 的连接已断开：{}',
   "{} answered {} ({}): {}": '{} 返回 {}（{}）：{}',
-  "{} answered {} ({})": '{} 返回 {}（{}）', // matched only
-  "{}; line {} has a tab; indent with spaces": '{}；第 {} 行有制表符，请用空格缩进', // matched only
-  "{}; line {} has a no-break space (U+00A0); use plain spaces": '{}；第 {} 行有不换行空格（U+00A0），请用普通空格', // matched only
-  "{}; line {} has the blank {}; use plain spaces": '{}；第 {} 行有空白字符 {}，请用普通空格', // matched only
-  "{}; line {} has a full-width colon (U+FF1A); use a plain one": '{}；第 {} 行有全角冒号，请用半角冒号', // matched only
+  "{} answered {} ({})": '{} 返回 {}（{}）',
+  "; line {} has a tab; indent with spaces": '；第 {} 行有制表符，请用空格缩进',
+  "; line {} has a no-break space (U+00A0); use plain spaces": '；第 {} 行有不换行空格（U+00A0），请用普通空格',
+  "; line {} has the blank {}; use plain spaces": '；第 {} 行有空白字符 {}，请用普通空格',
+  "; line {} has a full-width colon (U+FF1A); use a plain one": '；第 {} 行有全角冒号，请用半角冒号',
   "a failover can lose acknowledged messages, because sends do not wait for the replicas that can be elected": '发送不等待可被选为主节点的副本，故障切换可能丢失已确认的消息',
   "set haAckRule=majority and totalReplicas, or allAckInSyncStateSet=true": '请设置 haAckRule=majority 和 totalReplicas，或设置 allAckInSyncStateSet=true',
-  "json: unknown field {}": '未知的字段 {}', // matched only
+  "json: unknown field {}": '未知的字段 {}', // matched only: Go
   "expected AND, OR or the end": '应为 AND、OR 或结尾',
 
   // What brokers answer
   "; did you mean {}?": '；是否应为 {}？',
-  "did you mean {}?": '是否应为 {}？', // matched only
+  "did you mean {}?": '是否应为 {}？', // matched only: earlier releases
   "The specified topic is blank.": '主题名称为空。',
   "The specified group is blank.": '消费组名称为空。',
-  "The specified topic: {}, contains illegal characters, allowing only {}": '主题名称 {} 含有非法字符，只允许 {}', // matched only
-  "The specified group: {}, contains illegal characters, allowing only {}": '消费组名称 {} 含有非法字符，只允许 {}', // matched only
-  "The specified topic: {}, is longer than topic max length: {}": '主题名称 {} 超过 {} 个字符', // matched only
-  "The specified group: {}, is longer than group max length: {}": '消费组名称 {} 超过 {} 个字符', // matched only
-  "{}: invalid configuration: {}": '{}：配置无效：{}', // matched only
+  "The specified topic: {}, contains illegal characters, allowing only {}": '主题名称 {} 含有非法字符，只允许 {}',
+  "The specified group: {}, contains illegal characters, allowing only {}": '消费组名称 {} 含有非法字符，只允许 {}',
+  "The specified topic: {}, is longer than topic max length: {}": '主题名称 {} 超过 {} 个字符',
+  "The specified group: {}, is longer than group max length: {}": '消费组名称 {} 超过 {} 个字符',
   "topic: invalid configuration: {}": '配置无效：{}',
-  "topic {}: topic: invalid configuration: {}": '主题 {}：{}', // matched only
-  "group {}: group: invalid configuration: {}": '消费组 {}：{}', // matched only
   "unsupported key: {}": '不支持的属性：{}',
   "attempt to update an unchangeable attribute. key: {}": '属性 {} 不能修改',
   "attribute {} is {}: {}": '属性 {} 的值为 {}：{}',
   "value of attribute {} is not in set {}: {}": '属性 {0} 的值 {2} 不在 {1} 之中',
   "{} is {}; want hours from 1 to {}, or -1 for the broker's default": '{} 的值为 {}；应为 1 到 {} 小时，或用 -1 表示 Broker 的默认值',
   "want one of {}": '应为以下之一：{}',
-  "want a number from {} to {}, or {}": '应为 {} 到 {} 之间的数，或 {}', // matched only
+  "want a number from {} to {}, or {}": '应为 {} 到 {} 之间的数，或 {}', // matched only: earlier releases
   "want a number from {} to {}": '应为 {} 到 {} 之间的数',
-  "want a whole number from {} to {}": '应为 {} 到 {} 之间的整数', // matched only
+  "want a whole number from {} to {}": '应为 {} 到 {} 之间的整数',
   "want text without control characters": '不能含有控制字符',
   "unknown key": '未知的配置项',
   "Can not update config in black list. {}": '只能在配置文件中修改：{}',
@@ -85,7 +84,8 @@ export default {
   "the change is saved but not fully in force: {}": '更改已保存，但未完全生效：{}',
   "User:{} has no permission to access {} from {}, {}.": '用户 {0} 无权从 {2} 访问 {1}（{3}）。',
   "{} is not mirrored: {}": '未镜像 {}：{}',
-  "a {} topic cannot be mirrored; choose the others with --topics": '不能镜像 {} 主题；请只选择其他主题', // matched only
+  "a {} topic cannot be mirrored; choose the others with --topics": '不能镜像 {} 主题；请只选择其他主题', // matched only: earlier releases
+  "a static topic cannot be mirrored; choose the others with --topics": '不能镜像静态主题；请只选择其他主题',
   "the mirrors would form a cycle: the source's mirror {} copies it from here; delete that first": '镜像将形成环路：源集群的镜像 {} 正从此处复制它；请先删除该镜像',
   "the mirror would form a cycle: its source is this broker": '镜像将形成环路：源就是此 Broker',
   "the mirror would form a cycle: its source is this cluster": '镜像将形成环路：源就是此集群',
@@ -101,12 +101,12 @@ export default {
   "delete the topic here, or see --accept-diverged": '请删除此处的主题，或参见 --accept-diverged',
   "the source's name servers: {}": '源集群的 NameServer：{}',
   "the source has no master of {}": '源集群没有 {} 的主节点',
-  "a right is missing: {}": '缺少权限：{}', // matched only
+  "a right is missing: {}": '缺少权限：{}', // matched only: earlier releases
   "this mirror leaves the {} at the source ({}): {}": '此镜像不复制源集群的 {1} 个{0}：{2}',
   "static topics": '静态主题',
-  "lite topics": '轻量主题', // matched only
+  "lite topics": '轻量主题', // matched only: earlier releases
   "topics outside --topics": '未选择的主题',
-  "the source may have light queues (enableLmq); they and their offsets are not mirrored": '源集群可能有轻量队列（enableLmq）；它们及其位点不会被镜像', // matched only
+  "the source may have light queues (enableLmq); they and their offsets are not mirrored": '源集群可能有轻量队列（enableLmq）；它们及其位点不会被镜像', // matched only: earlier releases
   "the source may have light queues (enableLmq); except for lite topics, they and their offsets are not mirrored": '源集群可能有轻量队列（enableLmq）；除轻量主题外，它们及其位点不会被镜像',
   "the source has lost messages that were copied: it ends at {}, and the copy at {}": '源集群丢失了已复制的消息：它止于 {}，而副本止于 {}',
   "the source has replaced messages that were copied: it has another one at offset {}": '源集群替换了已复制的消息：位点 {} 处是另一条消息',
@@ -115,7 +115,6 @@ export default {
 
   // Conditions
   "expected {}, found {}": '应为 {}，实际为 {}',
-  "expected AND, OR or the end, found {}": '应为 AND、OR 或结尾，实际为 {}', // matched only
   "expected a value or a property, found {}": '应为值或属性，实际为 {}',
   "expected BETWEEN, IN, CONTAINS, STARTSWITH or ENDSWITH after NOT, found {}": 'NOT 之后应为 BETWEEN、IN、CONTAINS、STARTSWITH 或 ENDSWITH，实际为 {}',
   "expected a JSON path such as {}, found {}": '应为 {} 这样的 JSON 路径，实际为 {}',
@@ -205,7 +204,15 @@ export default {
   "the message has no body": '消息没有消息体',
   "Required message key is missing": '缺少必需的消息 Key',
   "the message is illegal, maybe msg body or properties length not matched. msg body length limit {}B, msg properties length limit 32KB. (the message body has {} bytes)": '消息体最多 {} 字节，属性最多 32 KB（此消息体有 {} 字节）',
-  "the message is illegal, maybe msg body or properties length not matched. (store: properties of {} bytes, at most {})": '消息属性有 {} 字节，最多允许 {} 字节', // matched only
+  "the message is illegal, maybe msg body or properties length not matched.{}": '消息无效。{}',
+  " ({})": '（{}）',
+  "store: properties of {} bytes, at most {}": '消息属性有 {} 字节，最多允许 {} 字节',
+  "the change is not confirmed: {}": '更改未得到确认：{}',
+  "the message is not confirmed: {}": '消息未得到确认：{}',
+  "the broker[{}] pulling message is forbidden": 'Broker {} 禁止拉取消息',
+  "the topic[{}] pulling message is forbidden": '禁止从主题 {} 拉取消息',
+  "topic[{}] not exist, apply first please! {}": '主题 {0} 不存在',
+  "queueId[{}] is illegal, topic:[{}] topicConfig.readQueueNums:[{}] consumer:[{}]": '主题 {1} 没有队列 {0}，它只有 {2} 个读队列',
   "service not available now. It may be caused by one of the following reasons: the broker's disk is full, messages are put to the slave, message store has been shut down, etc.{}": '服务暂不可用，可能是磁盘已满、消息发往了从节点或存储已关闭。{}',
   "timer message illegal, the delay time should not be bigger than the max delay timerMaxDelaySec, or if set del msg, the delay time should be bigger than the current time{}": '定时消息无效：延时不能超过 timerMaxDelaySec，撤回时消息必须尚未到期{}',
   "timer message is under flow control, too many messages are due at the same time{}": '定时消息被限流：同时到期的消息过多{}',
