@@ -93,6 +93,9 @@ func (g *broadcastGroup) untold(clientID string, cause error) error {
 func (g *broadcastGroup) lagOfConnected(ctx context.Context, s *Session, b Broker, online *body.ConsumerConnection,
 	drained drainedQueues,
 ) (most int64, _ error) {
+	if !broadcasts(online) {
+		return g.lagAmongClustering(ctx, s, b, *online, drained)
+	}
 	pulls := online.ConsumeType == body.ConsumeActively
 	if g.topics = nil; !pulls {
 		g.pulled = nil
@@ -125,6 +128,33 @@ func (g *broadcastGroup) lagOfConnected(ctx context.Context, s *Session, b Broke
 	g.topics = slices.DeleteFunc(topics, func(topic string) bool {
 		return slices.ContainsFunc(queues, func(q Queue) bool { return q.Topic == topic && !g.reads(b, topic, q.ID, nil) })
 	})
+	return most, err
+}
+
+// lagAmongClustering asks the connected members that have broadcast. A group has the model of its last heartbeat, so they
+// may still do so.
+func (g *broadcastGroup) lagAmongClustering(ctx context.Context, s *Session, b Broker, online body.ConsumerConnection,
+	drained drainedQueues,
+) (most int64, _ error) {
+	var topics []string
+	connected := online.ConnectionSet
+	online.ConnectionSet = nil
+	for _, c := range connected {
+		if m, known := g.members[c.ClientID]; known {
+			online.ConnectionSet, topics = append(online.ConnectionSet, c), union(topics, m.topics())
+		}
+	}
+	if len(topics) == 0 {
+		return 0, nil
+	}
+	queues, err := drained(ctx, topics)
+	if err != nil || len(queues) == 0 {
+		return 0, err
+	}
+	_, err = g.ask(ctx, s, b, &online)
+	for _, c := range online.ConnectionSet {
+		most = max(most, g.members[c.ClientID].lag(b, queues))
+	}
 	return most, err
 }
 
@@ -221,6 +251,9 @@ func (g *broadcastGroup) ask(ctx context.Context, s *Session, b Broker, online *
 		}
 		if len(m.held) == 0 {
 			m.whole = union(m.whole, g.pulled)
+		}
+		if !broadcasts(online) && info.Properties["messageModel"] != string(body.Broadcasting) {
+			m.whole = nil // it may share the queues with others
 		}
 		g.members[clients[i].ClientID], topics = m, union(topics, m.topics())
 	}

@@ -71,7 +71,7 @@ func (run *retiring) unreadByBroadcast(ctx context.Context, l *look, groups []in
 // lagOfConnected accepts that the members of an abandoned group tell nothing.
 func (run *retiring) lagOfConnected(ctx context.Context, l *look, g *broadcastGroup, online *body.ConsumerConnection,
 ) (int64, error) {
-	if !broadcasts(online) || slices.Contains(run.silent, g.name) {
+	if slices.Contains(run.silent, g.name) {
 		return 0, nil
 	}
 	lag, err := g.lagOfConnected(ctx, l.Session, l.master, online, l.filledQueues)

@@ -81,9 +81,6 @@ func (run *retiring) emptied(ctx context.Context, l *look) error {
 		}
 		return text
 	}
-	if run.mayGrow {
-		return errors.New(reconnecting)
-	}
 	stored, err := run.stored(ctx, l)
 	if err != nil {
 		return err
@@ -92,6 +89,8 @@ func (run *retiring) emptied(ctx context.Context, l *look) error {
 	again, err := run.unread(ctx, l)
 	if text := run.report(again); err != nil || text.Error() != "" {
 		return cmp.Or[error](err, text)
+	} else if run.mayGrow {
+		return errors.New(reconnecting)
 	}
 	if after, err := run.waiting(ctx, l); err != nil || !after.Counted || after.Arrivals != before.Arrivals ||
 		after.Transactions > 0 {

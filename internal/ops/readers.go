@@ -19,15 +19,14 @@ func (all broadcastGroups) listReaders(ctx context.Context, l *look, topic strin
 	req := Request(codec.ReqListReaders, &insight.ReadersHeader{Topic: topic})
 	for i, b := range append([]Broker{l.master}, l.slaves...) {
 		readers, err := decodeInsight[insight.Readers](l.Call(ctx, b, req))
-		isMaster := i == 0
-		switch starting = starting || isMaster && readers.Starting; {
-		case isMaster && (readers.Incomplete || insight.IsUnsupported(err)):
-			user.warnf("%s has not always recorded its readers; check that all consumers that broadcast or keep their own "+
-				"offsets are running", b.Name)
-		case isMaster && err != nil:
+		if err != nil && !insight.IsUnsupported(err) {
 			return false, err
-		case err != nil && !insight.IsUnsupported(err):
-			user.warnf("consumers that have read only from the slave %v are unknown, because it does not list them", b)
+		}
+		if i == 0 {
+			if starting = readers.Starting; readers.Incomplete || err != nil {
+				user.warnf("%s has not always recorded its readers; check that all consumers that broadcast or keep their own "+
+					"offsets are running", b.Name)
+			}
 		}
 		for _, r := range readers.List {
 			all.get(r.Group).noteReader(r)

@@ -21,7 +21,6 @@ type shrink struct {
 	before, after codec.CreateTopicRequestHeader
 	broadcasts    broadcastGroups
 	abandon       abandoned
-	slaves        []Broker
 }
 
 // unread is what the groups have left in the queues that go.
@@ -43,11 +42,6 @@ func (u unread) phrase() *phrase {
 func (sh *shrink) plan(ctx context.Context, p *Plan, action string, drain bool) error {
 	sh.s.warnf("with fewer queues, the keys of %s move and can be consumed out of order once; let its mirrors "+
 		"catch up first", sh.after.Topic)
-	cluster := sh.s.fork()
-	cluster.Broker = ""
-	if replicas, err := cluster.replicasOf(ctx, sh.broker.Name); err == nil { // there are none without a name server
-		sh.slaves = replicas[1:]
-	}
 	left, err := sh.unread(ctx)
 	if !drain {
 		if left.offline = nil; err == nil && left.messages > 0 {
@@ -73,8 +67,7 @@ func (sh *shrink) unread(ctx context.Context) (u unread, _ error) {
 	if err = cmp.Or(err, unknown); err != nil {
 		return u, err
 	}
-	starting, err := sh.broadcasts.listReaders(ctx, &look{Session: sh.s, master: sh.broker, slaves: sh.slaves},
-		sh.after.Topic, sh.s)
+	starting, err := sh.listReaders(ctx)
 	if err != nil {
 		return u, err
 	}
@@ -96,6 +89,19 @@ func (sh *shrink) unread(ctx context.Context) (u unread, _ error) {
 		}
 	}
 	return u, nil
+}
+
+// listReaders looks the slaves up each time, since one may stop during the drain.
+func (sh *shrink) listReaders(ctx context.Context) (starting bool, _ error) {
+	l := &look{Session: sh.s.fork(), master: sh.broker}
+	if l.Broker = ""; l.Direct == "" {
+		replicas, err := l.replicasOf(ctx, sh.broker.Name)
+		if err != nil {
+			return false, err
+		}
+		l.slaves = replicas[1:]
+	}
+	return sh.broadcasts.listReaders(ctx, l, sh.after.Topic, sh.s)
 }
 
 // readers returns the groups that may read the topic.
@@ -143,7 +149,7 @@ func (sh *shrink) lagOf(ctx context.Context, group string, queues []Queue) (int6
 
 func (sh *shrink) lagOfBroadcasters(ctx context.Context, g *broadcastGroup, drained drainedQueues) (lag int64, _ error) {
 	online, err := sh.s.Connections(ctx, sh.broker, g.name)
-	if err == nil && broadcasts(&online) {
+	if err == nil {
 		lag, err = g.lagOfConnected(ctx, sh.s, sh.broker, &online, drained)
 	}
 	if err != nil {
@@ -257,7 +263,9 @@ func (sh *shrink) awaitDrained(ctx context.Context, p *Plan) ([]int64, error) {
 				p.Waiting(left.phrase().Error())
 			}
 		}
-		if time.Since(moved) > commitDelay {
+		if left.messages == 0 && time.Since(moved) > 4*commitDelay {
+			return nil, errorf("the broadcasting consumers of %s keep reconnecting; repeat the change", sh.after.Topic)
+		} else if left.messages > 0 && time.Since(moved) > commitDelay {
 			return nil, errorf("topic %s has %s. Producers leave those queues, which are still read; repeat the change "+
 				"when the groups have caught up, or use topic update with --abandon GROUP or --no-drain",
 				sh.after.Topic, left.phrase())

@@ -31,8 +31,7 @@ func (svc *Service) ListReaders(topic string) insight.Readers {
 		}
 	}
 	recently := svc.o.Clock.Millis() - clients.HeartbeatWaitMillis
-	all.Starting = svc.o.Self.StartMillis > recently && (all.Incomplete || svc.o.Crashed) ||
-		svc.slaveAt.Load() > recently && all.Incomplete
+	all.Starting = svc.o.Self.StartMillis > recently && (all.Incomplete || svc.o.Crashed) || svc.slaveAt.Load() > recently
 	all.List = slices.DeleteFunc(svc.o.Roster.List(topic), func(r insight.Reader) bool {
 		return svc.isDeleted(r) || r.Client == "" && len(svc.o.Offsets.Offsets(r.Group, r.Topic)) > 0
 	})
@@ -43,11 +42,24 @@ func (svc *Service) isDeleted(r insight.Reader) bool {
 	return svc.o.Groups.Get(r.Group) == nil || svc.o.Topics.Get(r.Topic) == nil
 }
 
-// SaveRoster settles the readers that this broker saw as a slave, and saves all.
+// commitsEverywhere reports whether a group that once pulled without offsets now has one in each queue.
+func (svc *Service) commitsEverywhere(r insight.Reader) bool {
+	t := svc.o.Topics.Get(r.Topic)
+	all := t != nil && r.Client == ""
+	for id := int32(0); all && id < t.Config.ReadQueueNums; id++ {
+		_, all = svc.o.Offsets.Query(r.Group, r.Topic, id)
+	}
+	return all
+}
+
+// SaveRoster removes the entries that are no longer needed, and saves the others.
 func (svc *Service) SaveRoster() {
-	if svc.o.Self.IsSlave() {
+	isSlave := svc.o.Self.IsSlave()
+	if !isSlave {
+		svc.o.Roster.Forget(svc.commitsEverywhere)
+	} else if svc.o.Store.MaxPhyOffset() > 0 {
 		svc.slaveAt.Store(svc.o.Clock.Millis())
 	}
-	svc.o.Roster.Settle(svc.isDeleted, svc.o.Self.IsSlave())
+	svc.o.Roster.Settle(func(r insight.Reader) bool { return svc.isDeleted(r) || svc.commitsEverywhere(r) }, isSlave)
 	svc.o.Roster.Save()
 }

@@ -97,7 +97,7 @@ type Replica interface {
 type Service struct {
 	sentBack sentBack
 	lastEnds clients.LastEnds
-	slaveAt  atomic.Int64 // when SaveRoster last ran on a slave, in ms
+	slaveAt  atomic.Int64 // when SaveRoster last ran on a slave with a log, in ms
 	o        Options
 	parked   *hold.PullRequestHoldService
 	coldHold coldHold

@@ -1,6 +1,6 @@
 // Package roster lists the consumers that keep their own offsets, so that no queue is removed while one of them is away.
 //
-// A reader stays on the list until its group or topic is deleted, because no time of absence proves that it is gone.
+// A client stays on the list until its group or topic is deleted, because no time of absence proves that it is gone.
 // The list has no positions: a consumer pulls far ahead of what it has consumed.
 package roster
 
@@ -139,19 +139,19 @@ func (t *Table) replace(r insight.Reader, old, e *entry) {
 	}
 }
 
-// Forget removes the readers of deleted groups or topics.
-func (t *Table) Forget(deleted func(insight.Reader) bool) {
+// Forget removes the obsolete readers.
+func (t *Table) Forget(obsolete func(insight.Reader) bool) {
 	for r, e := range t.all() {
-		if r != gap && deleted(r) {
+		if r != gap && obsolete(r) {
 			t.replace(r, e, nil)
 		}
 	}
 }
 
-// Settle removes the local readers of deleted groups and topics, which no master does. A master shares the others.
-func (t *Table) Settle(deleted func(insight.Reader) bool, onSlave bool) {
+// Settle removes the obsolete local readers, which no master does. A master shares the others.
+func (t *Table) Settle(obsolete func(insight.Reader) bool, onSlave bool) {
 	for r, e := range t.all() {
-		if e.Local && r != gap && deleted(r) {
+		if e.Local && r != gap && obsolete(r) {
 			t.replace(r, e, nil)
 		} else if e.Local && !onSlave {
 			t.replace(r, e, &entry{})

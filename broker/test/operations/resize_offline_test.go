@@ -11,6 +11,7 @@ import (
 	"skylark/codec/body"
 	"skylark/internal/ops"
 	"skylark/internal/shared/insight"
+	"skylark/internal/vfs"
 )
 
 // eachDrain runs a test for each command that takes queues away. The group g has read all three messages.
@@ -174,5 +175,33 @@ func TestNamedClientDoesNotAnswerForAnUnnamedOne(t *testing.T) {
 		outages["restart"](f, nil)
 		f.picker(body.Broadcasting, map[body.MessageQueue]*body.ProcessQueueInfo{{Topic: "T", BrokerName: "broker-a"}: {}})
 		f.fails(command, args, ": 3)", "all/others")
+	})
+}
+
+func TestDrainWaitsForABroadcasterWhileItsGroupChangesItsModel(t *testing.T) {
+	eachDrain(t, "", func(f *fleet, command, args string) {
+		old := f.broadcaster("old", body.ConsumePassively)
+		old.offset.Store(1)
+		f.a.Dial().Beat("new", Consumer(f, "all", 1, "T *"))
+		f.a.Commit("all", "T", 1, 3)
+		f.fails(command, args, "all", ": 2)")
+		old.offset.Store(3)
+		f.must(command, args)
+	})
+}
+
+func TestGroupThatCommitsLeavesTheListOfReaders(t *testing.T) {
+	threeMessages(t, func(f *fleet) {
+		saved := func() string {
+			Elapse(10 * time.Second)
+			data, err := vfs.ReadFile(f.a.Options.FS, "/data/config/readers.json")
+			require.NoError(f, err)
+			return string(data)
+		}
+		pullOne(f.a.Dial(), "T", 0)
+		require.Contains(f, saved(), "all")
+		f.a.Commit("all", "T", 0, 0)
+		f.a.Commit("all", "T", 1, 1)
+		require.JSONEq(f, "{}", saved())
 	})
 }

@@ -318,7 +318,7 @@ export default {
   "the offline clients {} are given up, and may miss messages": '已放弃离线客户端 {}，它们可能会漏掉消息',
   "the group {} is given up, and may miss messages": '已放弃消费组 {}，它可能会漏掉消息',
   "{} has not always recorded its readers; check that all consumers that broadcast or keep their own offsets are running": '{} 并非一直记录其读取者；请确认所有广播消费者和自行保存位点的消费者都在运行',
-  "consumers that have read only from the slave {} are unknown, because it does not list them": '从节点 {} 未返回读取者列表，因此无法得知只从它读取过的消费者',
+  "the broadcasting consumers of {} keep reconnecting; repeat the change": '{} 的广播消费者不断重新连接；请重试',
   "broadcasting consumers get time to reconnect": '等待广播消费者重新连接',
   "it is still starting, or is a pull consumer that lists no queues": '它仍在启动，或是不列出队列的拉取消费者',
   "the end of queue {}: {}": '队列 {} 的末尾：{}',
