@@ -91,7 +91,7 @@ func (sh *shrink) unread(ctx context.Context) (u unread, _ error) {
 	return u, nil
 }
 
-// listReaders looks the slaves up each time, since one may stop during the drain.
+// listReaders looks the slaves up each time, since one may stop or take over during the drain.
 func (sh *shrink) listReaders(ctx context.Context) (starting bool, _ error) {
 	l := &look{Session: sh.s.fork(), master: sh.broker}
 	if l.Broker = ""; l.Direct == "" {
@@ -99,7 +99,7 @@ func (sh *shrink) listReaders(ctx context.Context) (starting bool, _ error) {
 		if err != nil {
 			return false, err
 		}
-		l.slaves = replicas[1:]
+		l.slaves = slices.DeleteFunc(replicas, func(b Broker) bool { return b.Addr == sh.broker.Addr })
 	}
 	return sh.broadcasts.listReaders(ctx, l, sh.after.Topic, sh.s)
 }
