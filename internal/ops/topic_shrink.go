@@ -254,14 +254,13 @@ func (sh *shrink) awaitDrained(ctx context.Context, p *Plan) ([]int64, error) {
 			return left.ends, err
 		}
 		if left.messages == 0 {
-			if !told && p.Waiting != nil {
-				p.Waiting(reconnecting)
+			if !told {
+				p.waitsFor(reconnecting)
 			}
 			least, told = 0, true
 		} else if left.messages < least || left.messages > least && (least == 0 || time.Since(began) < routeTime) {
-			if least, moved = left.messages, time.Now(); p.Waiting != nil {
-				p.Waiting(left.phrase().Error())
-			}
+			least, moved = left.messages, time.Now()
+			p.waitsFor(left.phrase().Error())
 		}
 		if left.messages == 0 && time.Since(moved) > 4*commitDelay {
 			return nil, errorf("the broadcasting consumers of %s keep reconnecting; repeat the change", sh.after.Topic)
