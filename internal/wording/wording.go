@@ -109,8 +109,31 @@ func (all Table) Add(value any) {
 		}
 		if !slices.Contains(t.phrase.Args, t.Error()) { // a mere wrapper would hide the id of its argument
 			all[t.Error()] = t.phrase
+		} else if len(t.inner) == 1 && strings.HasPrefix(t.inner[0].Error(), t.Error()) { // as with %.500s
+			all.Cut(t.inner[0].Error(), len(t.Error()))
 		}
 	}
+}
+
+// Cut returns the first n bytes of a text. If the text has a phrase here, it adds one that ends at the same place.
+func (all Table) Cut(text string, n int) string {
+	whole, short := all[text], Phrase{}
+	if n >= len(text) || whole.english() != text {
+		return text[:min(n, len(text))]
+	}
+	text = text[:n]
+	for i, plain := range strings.Split(whole.ID, "{}") {
+		short.ID += plain[:min(n, len(plain))]
+		if n -= len(plain); n <= 0 {
+			break
+		}
+		arg := all.Cut(whole.Args[i], n)
+		short.ID, short.Args, n = short.ID+"{}", append(short.Args, arg), n-len(arg)
+	}
+	if len(short.Args) > 0 && !slices.Contains(short.Args, text) {
+		all[text] = short
+	}
+	return text
 }
 
 // Take moves the phrases of texts here, with those of their arguments.

@@ -76,3 +76,18 @@ func FuzzPhrases(f *testing.F) {
 		}
 	})
 }
+
+func TestShortenedTextKeepsItsIDs(t *testing.T) {
+	f := func(format string, want Table) {
+		t.Helper()
+		err := Errorf(format, Errorf("%v, so %v", Errorf("no %s", "主题"), Errorf("key %s", "secret")))
+		require.Equal(t, want, Read(respond(err.Error(), err)))
+	}
+	first := Phrase{"no {}", []string{"主题"}}
+	f("%.17v", Table{"no 主题, so key sec": {"{}, so {}", []string{"no 主题", "key sec"}}, "no 主题": first,
+		"key sec": {"key {}", []string{"sec"}}})
+	f("%.8v", Table{"no 主题, s": {"{}, s", []string{"no 主题"}}, "no 主题": first})
+	f("%.5v", Table{"no 主题": first})
+	f("%.4v", Table{"no 主": {"no {}", []string{"主"}}})
+	f("%.2v", Table{})
+}

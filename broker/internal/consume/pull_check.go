@@ -10,14 +10,20 @@ import (
 	"skylark/reactor"
 )
 
+// refuseWith is refuse for an error, whose message ids it keeps.
+func (q *Pull) refuseWith(err error) (ok bool, outcome pullOutcome) {
+	q.result.Cause = err
+	code, remark := refusal.Of(err)
+	return q.refuse(code, remark, 0)
+}
+
 // check resolves group, topic and subscription in Java's order. If ok is false, the pull was refused or would have to
 // wait.
 func (q *Pull) check() (ok bool, outcome pullOutcome) {
 	svc, h := q.svc, &q.Header
 	if !q.first && q.Caller != nil {
 		if err := q.Caller.Resume(access.Borrow(h.Topic), access.Borrow(h.ConsumerGroup), q.Conn.RemoteAddr()); err != nil {
-			code, remark := refusal.Of(err)
-			return q.refuse(code, remark, 0)
+			return q.refuseWith(err)
 		}
 	}
 	if q.cfg.Broker.BrokerPermission&codec.PermRead == 0 {
@@ -46,8 +52,7 @@ func (q *Pull) check() (ok bool, outcome pullOutcome) {
 			codec.ForbiddenGroup)
 	}
 	if err := q.toPhysical(); err != nil {
-		code, remark := refusal.Of(err)
-		return q.refuse(code, remark, 0)
+		return q.refuseWith(err)
 	}
 	t := svc.o.Topics.Lookup(h.Topic)
 	if (t == nil || h.QueueID >= t.Config.ReadQueueNums) && svc.o.Self.IsSlave() {

@@ -89,7 +89,7 @@ func (q *Pull) forward() pullOutcome {
 		Subscription: []byte(q.sub.Data.SubString), ExpressionType: []byte(q.sub.Data.ExpressionType)}
 	return q.answerLater(func(res *Result) {
 		if got, err := svc.o.StaticQueues.Pull(read.segment(), &h); err != nil {
-			res.Remark = err.Error()
+			res.Remark, res.Cause = err.Error(), refusal.Newf(res.Code, "%v", err)
 		} else {
 			res.Header = codec.PullResponse{NextBeginOffset: got.NextBeginOffset, MinOffset: got.MinOffset, MaxOffset: got.MaxOffset}
 			if res.Code = read.toLogical(got.Code, h.QueueOffset, &res.Header); res.Code == codec.RespSuccess {
@@ -114,8 +114,7 @@ func (q *Pull) answerLater(fill func(*Result)) pullOutcome {
 		w.Flush(origin.Conn)
 	})
 	if err != nil {
-		code, remark := refusal.Of(err)
-		q.refuse(code, remark, 0)
+		q.refuseWith(err)
 		return pullAnswered
 	}
 	return pullParked

@@ -3,7 +3,6 @@ package mirror
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -235,8 +234,8 @@ func (r *runner) forbidWrites(ctx context.Context, names []string) error {
 			return nil
 		}
 		if err := r.src.forbidWrites(ctx, t); err != nil && t.Perm&codec.PermWrite != 0 {
-			return fmt.Errorf("topic %s still takes sends at the source, while others of %.200s may not: make it read-only there, "+
-				"and promote again: %w", name, strings.Join(names, ", "), err)
+			return wording.Errorf("topic %s still takes sends at the source, while others of %.200s may not: "+
+				"make it read-only there, and promote again: %w", name, strings.Join(names, ", "), err)
 		}
 		return nil
 	})

@@ -10,6 +10,7 @@ import (
 	"skylark/codec"
 	"skylark/internal/clock"
 	"skylark/internal/recmark"
+	"skylark/internal/wording"
 	"skylark/store"
 )
 
@@ -310,7 +311,7 @@ func (w *worker) decode(l *link, res *client.PullResult, keep func(*codec.Record
 	} else if early != nil {
 		return count, fresh, end, early
 	} else if err != nil {
-		return count, fresh, end, fmt.Errorf("the source's message at %d is damaged: %w", end.next, err)
+		return count, fresh, end, wording.Errorf("the source's message at %d is damaged: %w", end.next, err)
 	}
 	if count == 0 && res.NextBeginOffset > end.next { // the source has none of these
 		end = position{next: min(res.NextBeginOffset, 1<<recmark.OffsetBits), lastTime: end.lastTime}

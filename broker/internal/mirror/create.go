@@ -222,9 +222,9 @@ func (a *admission) check(ctx context.Context) (list []newcomer, report *insight
 	} else if id != "" && slices.Contains(a.peers, id) {
 		return nil, nil, invalidf("the mirror would form a cycle: its source is this cluster")
 	}
-	report = &insight.MirrorReport{}
+	report = &insight.MirrorReport{Phrases: wording.Table{}}
 	if a.src.spec.RouteToSource {
-		if report.Warnings, err = a.checkRoutes(ctx); err != nil {
+		if report.Warnings, err = a.checkRoutes(ctx, report.Phrases); err != nil {
 			return nil, nil, err
 		}
 	}
@@ -237,12 +237,11 @@ func (a *admission) check(ctx context.Context) (list []newcomer, report *insight
 	if list, err = a.newcomers(ctx, nil); err != nil {
 		return nil, nil, err
 	}
-	report.Phrases = wording.Table{}
 	report.Warnings = append(report.Warnings, a.svc.omissions(report.Phrases, a.src, a.catalog, a.record)...)
 	if reason, err := a.src.popBlindness(ctx, a.catalog); err != nil {
 		return nil, nil, err
 	} else if reason != nil {
-		report.Warnings = append(report.Warnings, a.src.popWarning(reason))
+		report.Warnings = append(report.Warnings, a.src.popWarning(report.Phrases, reason))
 	}
 	var problems []error
 	for _, n := range list {
@@ -259,7 +258,7 @@ func (a *admission) check(ctx context.Context) (list []newcomer, report *insight
 		return nil, nil, refuseAll(problems)
 	}
 	onlyHere, err := a.supersede(ctx, list)
-	report.Warnings = limitWarnings(append(onlyHere, report.Warnings...))
+	report.Warnings = limitWarnings(report.Phrases, append(onlyHere, report.Warnings...))
 	return list, report, err
 }
 

@@ -2,11 +2,11 @@ package mirror
 
 import (
 	"errors"
-	"fmt"
 	"math"
 	"strings"
 
 	"skylark/codec"
+	"skylark/internal/wording"
 	"skylark/store"
 )
 
@@ -60,7 +60,7 @@ func (r *runner) checkLiteOrder(l *link, rec *codec.Record) error {
 	if l.liteEnds[queue] != at {
 		before, err := r.liteMessage(queue, at-1)
 		if err != nil {
-			return fmt.Errorf("lite topic %s: %w", queue, err)
+			return wording.Errorf("lite topic %s: %w", queue, err)
 		}
 		if before != nil && before.QueueID != l.from.id && before.PhyOffset < rec.PhyOffset {
 			r.mu.Lock()

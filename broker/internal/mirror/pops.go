@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -14,6 +13,7 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/internal/clock"
+	"skylark/internal/wording"
 )
 
 // A POP group's offset passes a message when it is popped. What is still open can be told only from the check points and
@@ -95,8 +95,8 @@ func (s *source) popBlindness(ctx context.Context, c *catalog) (reason, err erro
 	return nil, nil
 }
 
-func (s *source) popWarning(reason error) string {
-	return fmt.Sprintf("the source does not show which popped messages are open (%v), so consumer offsets follow %v late "+
+func (s *source) popWarning(ids wording.Table, reason error) string {
+	return ids.Sprintf("the source does not show which popped messages are open (%v), so consumer offsets follow %v late "+
 		"(--pop-hold)", reason, tasks.Millis(s.spec.PopHoldMillis))
 }
 
@@ -230,12 +230,12 @@ func (p *popTracker) scanPops(ctx context.Context, k queueKey, end codec.QueueOf
 			return errScanGoesOn
 		}
 		if len(p.open) > maxOpenPops {
-			p.blind, p.open, p.next, p.last, p.readUntil = fmt.Errorf("there are more than %d", maxOpenPops), nil, nil, nil, 0
+			p.blind, p.open, p.next, p.last, p.readUntil = wording.Errorf("there are more than %d", maxOpenPops), nil, nil, nil, 0
 			return errScanGoesOn
 		}
 		res, err := p.src.pullOn(ctx, p.conn, k, p.next[k], int(min(end-p.next[k], batchMessages)))
 		if err != nil {
-			return fmt.Errorf("%v: %w", k, err)
+			return wording.Errorf("%v: %w", k, err)
 		}
 		if res.NextBeginOffset <= p.next[k] {
 			return errScanGoesOn
@@ -246,7 +246,7 @@ func (p *popTracker) scanPops(ctx context.Context, k queueKey, end codec.QueueOf
 			p.last[k] = identify(rec)
 			return nil
 		}); err != nil {
-			return fmt.Errorf("%v: %w", k, err)
+			return wording.Errorf("%v: %w", k, err)
 		}
 		p.next[k] = res.NextBeginOffset
 	}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -16,6 +15,7 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/shared/insight"
+	"skylark/internal/wording"
 )
 
 // RocketMQ and earlier releases neither list nor serve the queues that were removed from a topic, but they tell the offsets
@@ -98,8 +98,8 @@ func (r *runner) saveRemoved() error {
 }
 
 // warnings also returns the value of insight.Mirror.Unsearchable.
-func (q *removedQueues) warnings() (list []string, unsearchable int) {
-	warn := func(format string, args ...any) { list = append(list, fmt.Sprintf(format, args...)) }
+func (q *removedQueues) warnings(ids wording.Table) (list []string, unsearchable int) {
+	warn := func(format string, args ...any) { list = append(list, ids.Sprintf(format, args...)) }
 	for _, name := range slices.Sorted(maps.Keys(q.needed)) {
 		warn("topic %s has messages in removed queues; give it %d read queues at the source, so that they can be copied",
 			name, q.needed[name])
@@ -296,7 +296,7 @@ func (s *source) probe(ctx context.Context, keys []queueKey, ifExists bool, atOn
 			q.first, err = s.first(ctx, k)
 		}
 		if ranges[i] = q; err != nil {
-			return fmt.Errorf("%v: %w", k, err)
+			return wording.Errorf("%v: %w", k, err)
 		}
 		return nil
 	})

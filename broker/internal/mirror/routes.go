@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"maps"
 	"reflect"
 	"slices"
@@ -13,6 +12,7 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/shared/referral"
+	"skylark/internal/wording"
 )
 
 const (
@@ -40,7 +40,7 @@ func (svc *Service) Stage() referral.Stage {
 }
 
 // checkRoutes refuses routes that would form a loop, or in which one broker name would stand for two brokers.
-func (a *admission) checkRoutes(ctx context.Context) (warnings []string, _ error) {
+func (a *admission) checkRoutes(ctx context.Context, ids wording.Table) (warnings []string, _ error) {
 	o, source := &a.svc.o, a.src.spec.Broker
 	if other, rec := a.svc.routed(); rec != nil {
 		return nil, invalidf("the mirror %s already routes the clients of this broker", other)
@@ -69,7 +69,7 @@ func (a *admission) checkRoutes(ctx context.Context) (warnings []string, _ error
 	}
 	more, err := a.svc.checkFence(ctx, a.src, a.catalog)
 	if warnings = append(warnings, more...); err != nil {
-		warnings = append(warnings, err.Error())
+		warnings = append(warnings, ids.Sprintf("%v", err))
 	}
 	own := o.Access.Credentials()
 	login := *a.src.login
@@ -81,7 +81,7 @@ func (a *admission) checkRoutes(ctx context.Context) (warnings []string, _ error
 	defer asProxy.close()
 	asProxy.master.Store(a.src.master.Load())
 	if _, err := asProxy.do(ctx, codec.ReqGetBrokerConfig, nil); err != nil {
-		warnings = append(warnings, fmt.Sprintf("proxies here sign with innerClientAuthenticationCredentials; make that user a "+
+		warnings = append(warnings, ids.Sprintf("proxies here sign with innerClientAuthenticationCredentials; make that user a "+
 			"super user at the source before their clients come: %v", err))
 	}
 	return warnings, nil
@@ -165,7 +165,7 @@ func (r *runner) publish() error {
 func (svc *Service) sendReferral(ctx context.Context, data []byte) error {
 	h := &referral.Header{BrokerName: svc.o.Config.Broker().BrokerName, BrokerAddr: svc.o.Self.RouteAddr()}
 	if answers, err := svc.tellNameServers(ctx, codec.ReqReferRoutes, h, data); len(answers) == 0 {
-		return fmt.Errorf("no name server here takes the routes: %w", err)
+		return wording.Errorf("no name server here takes the routes: %w", err)
 	}
 	return nil
 }
@@ -190,7 +190,7 @@ func (svc *Service) tellNameServers(ctx context.Context, code int, header any, d
 	answers, errs := make([]*codec.Command, len(addrs)), make([]error, len(addrs))
 	err := each(ctx, addrs, func(i int, addr string) error {
 		if resp, err := svc.o.Registrar.Client().Do(ctx, addr, newRequest(code, header, data)); err != nil {
-			errs[i] = fmt.Errorf("%s: %w", addr, err)
+			errs[i] = wording.Errorf("%s: %w", addr, err)
 		} else {
 			answers[i] = resp
 		}

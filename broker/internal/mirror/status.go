@@ -20,12 +20,12 @@ const shortened = "%.500s"
 // shorten bounds a text that the source has had a part in.
 func shorten(text string) string { return fmt.Sprintf(shortened, text) }
 
-func limitWarnings(list []string) []string {
+func limitWarnings(ids wording.Table, list []string) []string {
 	if n := len(list) - maxWarnings; n > 0 {
-		list = append(list[:maxWarnings], fmt.Sprintf("and %d more", n))
+		list = append(list[:maxWarnings], ids.Sprintf("and %d more", n))
 	}
 	for i := range list {
-		list[i] = shorten(list[i])
+		list[i] = ids.Cut(list[i], len(shorten(list[i])))
 	}
 	return list
 }
@@ -33,10 +33,10 @@ func limitWarnings(list []string) []string {
 // describe publishes what a survey has shown.
 func (r *runner) describe(s *survey) {
 	ids := wording.Table{}
-	warnings, unsearchable := r.removed.warnings()
+	warnings, unsearchable := r.removed.warnings(ids)
 	warnings = append(warnings, r.svc.omissions(ids, r.src, s.catalog, r.record())...)
 	if r.pops.blind != nil {
-		warnings = append(warnings, r.src.popWarning(r.pops.blind))
+		warnings = append(warnings, r.src.popWarning(ids, r.pops.blind))
 	} else if s.safe == nil && !r.Paused {
 		warnings = append(warnings, "consumer offsets wait until the source's popped messages are read")
 	}
@@ -73,7 +73,7 @@ func (r *runner) describe(s *survey) {
 	warnings = append(warnings, r.record().permissionWarnings(s.catalog)...)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.report.Warnings, r.warningIDs, r.report.Upstream = limitWarnings(warnings), wording.Table{}, s.catalog.upstream()
+	r.report.Warnings, r.warningIDs, r.report.Upstream = limitWarnings(ids, warnings), wording.Table{}, s.catalog.upstream()
 	r.warningIDs.Take(ids, r.report.Warnings...)
 	r.report.SourceBrokers, r.report.Omitted = r.src.brokerNames, omitted[:min(len(omitted), maxProblems)]
 	r.forwards.Store(s.catalog.mirrors.Forwards && r.Spec.Broker == r.svc.o.Config.Broker().BrokerName)
@@ -90,7 +90,7 @@ func (r *record) skipWarnings(ids wording.Table) (warnings []string) {
 		}
 	}
 	slices.Sort(warnings)
-	return limitWarnings(warnings)
+	return limitWarnings(ids, warnings)
 }
 
 // List describes the mirrors. It waits for neither disk nor network.
@@ -146,7 +146,9 @@ func (svc *Service) status(ids wording.Table, name string, rec *record, allQueue
 		r.mu.Lock()
 		m, links = r.report, maps.Clone(r.links)
 		ids.Add(r.warningIDs)
-		ids.Add(r.problem)
+		if r.problem != nil {
+			ids.Add(wording.Errorf(shortened, r.problem))
+		}
 		if m.Copied = r.copied.Load(); !m.Connected {
 			m.LagMillis = max(now-r.heard, 0)
 		}
@@ -165,8 +167,7 @@ func (svc *Service) status(ids wording.Table, name string, rec *record, allQueue
 				s := l.status()
 				q.Next, q.SourceEnd, q.LastTime, q.Stopped = s.next, s.sourceEnd, s.lastTime, isConflict(s.problem)
 				if s.problem != nil && problems < maxProblems {
-					q.Problem, problems = shorten(s.problem.Error()), problems+1
-					ids.Add(s.problem)
+					q.Problem, problems = ids.Sprintf(shortened, s.problem), problems+1
 				}
 				t.Lag += int64(max(s.sourceEnd-s.next, 0))
 				if since := cmp.Or(max(s.lastTime, s.levelTime), l.madeAt); s.sourceEnd > s.next {

@@ -3,12 +3,12 @@ package mirror
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 	"time"
 
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/shared/insight"
+	"skylark/internal/wording"
 )
 
 // These are the orders with which a switch stops the clients of a source.
@@ -21,9 +21,9 @@ func (svc *Service) checkFence(ctx context.Context, src *source, c *catalog) (wa
 		_, err = src.call(ctx, codec.ReqUpdateBrokerConfig, nil, nil)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("the source cannot be fenced; the mirror's user must be a super user there: %w", err)
+		return nil, wording.Errorf("the source cannot be fenced; the mirror's user must be a super user there: %w", err)
 	}
-	return limitWarnings(warnings), nil
+	return limitWarnings(wording.Table{}, warnings), nil
 }
 
 // stopGroups turns consumption off for some of the source's groups. It reports whether it has changed any.

@@ -13,6 +13,7 @@ import (
 	"skylark/codec/body"
 	"skylark/internal/shared/acl"
 	"skylark/internal/shared/insight"
+	"skylark/internal/wording"
 )
 
 // copyUsers creates the source's users here, with their policies. A user who exists here with another password is left
@@ -37,16 +38,16 @@ func (svc *Service) copyUsers(ctx context.Context, c *insight.MirrorChange) (*in
 	if src.traits.authorizes && !svc.o.Access.Authorizes() {
 		return nil, invalidf("--copy-users needs authorizationEnabled=true here, or the users would have every right")
 	}
-	report, copied := &insight.MirrorReport{}, map[string]bool{}
+	report, copied := &insight.MirrorReport{Phrases: wording.Table{}}, map[string]bool{}
 	for i := 0; i < len(users) && c.Action == insight.CopyUsers; i++ {
 		err := svc.copyUser(ctx, src, &users[i])
 		if copied[users[i].Username] = err == nil; ctx.Err() != nil {
 			return nil, ctx.Err()
 		} else if err != nil {
-			report.Warnings = append(report.Warnings, fmt.Sprintf("user %s is not copied: %v", users[i].Username, err))
+			report.Warnings = append(report.Warnings, report.Phrases.Sprintf("user %s is not copied: %v", users[i].Username, err))
 		}
 	}
-	report.Warnings = limitWarnings(report.Warnings)
+	report.Warnings = limitWarnings(report.Phrases, report.Warnings)
 	return report, svc.noteUsers(c.Name, copied)
 }
 

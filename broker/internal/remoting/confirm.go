@@ -15,18 +15,16 @@ func whenConfirmed(r *rpc.Request, w *durable.Waiter, end store.PhyOffset, resp 
 	if !w.Confirms(end) || end == 0 && resp.code != codec.RespSuccess { // a refusal promises nothing
 		return resp
 	}
-	d := r.Defer()
-	resp.flag = r.Cmd.Flag
+	d, flag := r.Defer(), r.Cmd.Flag
 	w.Confirm(end, func(err error) {
-		if flag := resp.flag; err != nil {
+		if err != nil {
 			resp = result(err)
-			resp.flag = flag
 		}
 		if errors.Is(err, durable.ErrFlushTimeout) && d.Code != codec.ReqBatchAckMessage &&
 			d.Code != codec.ReqChangeMessageInvisibleTime {
 			resp.code = codec.RespSystemError // as in Java
 		}
-		resp.sendDeferred(d)
+		resp.sendDeferred(d, flag)
 	})
 	return deferred
 }

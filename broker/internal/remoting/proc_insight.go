@@ -60,7 +60,7 @@ func (g guard) authorizeActivity(c *access.Caller, row *reqtable.Row, h *insight
 }
 
 func (p *insightProcessor) auditLog(*rpc.Request) response {
-	return standardJSON(p.audit.Recent(), nil)
+	return standardJSON(p.audit.Recent(), nil).worded(p.audit.Phrases())
 }
 
 func (p *insightProcessor) resend(r *rpc.Request, h *codec.ConsumerSendMsgBackRequestHeader) response {

@@ -3,6 +3,7 @@ package remoting
 import (
 	"skylark/broker/internal/receive"
 	"skylark/codec"
+	"skylark/internal/wording"
 	"skylark/reactor"
 	"skylark/reactor/rpc"
 	"skylark/store"
@@ -34,16 +35,18 @@ func (p *popProcessor) pop(r *rpc.Request, h *codec.PopMessageRequestHeader) res
 	if d.Oneway { // nobody would get the messages
 		return result(p.receive.Pop(h, d.Conn, nil, nil))
 	}
-	return deferredResult(p.receive.Pop(h, d.Conn, p.guard.caller(r), func(res receive.Result, err error) {
-		if err != nil {
-			result(err).sendDeferred(d)
-			return
-		}
-		sendPopped(d, res, invisible)
-	}))
+	done := func(res receive.Result, err error) { sendPopped(d, 0, invisible, res, err) }
+	if r.Cmd.Flag&wording.Flag != 0 { // capturing the flag would enlarge the closure of every pop
+		done = func(res receive.Result, err error) { sendPopped(d, wording.Flag, invisible, res, err) }
+	}
+	return deferredResult(p.receive.Pop(h, d.Conn, p.guard.caller(r), done))
 }
 
-func sendPopped(d rpc.Deferred, res receive.Result, invisible int64) {
+func sendPopped(d rpc.Deferred, flag int32, invisible int64, res receive.Result, err error) {
+	if err != nil {
+		result(err).sendDeferred(d, flag)
+		return
+	}
 	h := codec.PopMessageResponseHeader{PopTime: res.PopTime, InvisibleTime: invisible, ReviveQID: res.ReviveQID,
 		RestNum: res.Rest}
 	h.StartOffsetInfo, h.MsgOffsetInfo, h.OrderCountInfo = res.Info()
@@ -66,10 +69,10 @@ func sendPopped(d rpc.Deferred, res receive.Result, invisible int64) {
 }
 
 func (p *popProcessor) watch(r *rpc.Request, h *codec.NotificationRequestHeader) response {
-	d, caller := r.Defer(), p.guard.caller(r)
+	d, flag, caller := r.Defer(), r.Cmd.Flag, p.guard.caller(r)
 	return deferredResult(p.receive.Watch(h, d.Conn, caller, func(has, full bool) {
 		err := caller.Resume(h.Topic, h.ConsumerGroup, d.Conn.RemoteAddr())
-		headerResult(&codec.NotificationResponseHeader{HasMsg: has, PollingFull: full}, err).sendDeferred(d)
+		headerResult(&codec.NotificationResponseHeader{HasMsg: has, PollingFull: full}, err).sendDeferred(d, flag)
 	}))
 }
 

@@ -193,7 +193,7 @@ func (g *statusQuery) take(clientID string, answer *codec.Command, err error) {
 		return
 	}
 	defer g.p.inFlight.Done()
-	jsonBody(&g.table).sendDeferred(g.reply)
+	jsonBody(&g.table).sendDeferred(g.reply, 0)
 }
 
 // resetOffsets sends RESET_CONSUMER_CLIENT_OFFSET (220) to the members, unless the broker resets the offsets itself.

@@ -18,7 +18,6 @@ type response struct {
 	body   []byte
 	texts  any // for wording.Attach
 	none   bool
-	flag   int32 // of the request, for sendDeferred
 }
 
 type field struct{ key, value string }
@@ -90,7 +89,8 @@ func (resp response) appendWorded(out *reactor.Outbox, tag uint64) bool {
 	return req.Flag != 0
 }
 
-func (resp response) sendDeferred(d rpc.Deferred) {
-	req := codec.Command{Type: d.Type, Opaque: d.Opaque, Flag: resp.flag}
+// sendDeferred takes the request's flag, which may ask for phrases.
+func (resp response) sendDeferred(d rpc.Deferred, flag int32) {
+	req := codec.Command{Type: d.Type, Opaque: d.Opaque, Flag: flag}
 	_ = d.Reply(resp.to(&req)) // a closed connection needs no response
 }

@@ -6,7 +6,6 @@ package static
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
 	"sync"
 
@@ -21,6 +20,7 @@ import (
 	"skylark/config"
 	"skylark/internal/clock"
 	"skylark/internal/protocol"
+	"skylark/internal/wording"
 	"skylark/store"
 )
 
@@ -132,7 +132,7 @@ func (svc *Service) route(topic string) (route *body.TopicRouteData, err error) 
 func (svc *Service) call(topic, broker string, req *codec.Command) (*codec.Command, error) {
 	route, err := svc.route(topic)
 	if err != nil {
-		return nil, fmt.Errorf("route of the static topic %s: %w", topic, err)
+		return nil, wording.Errorf("route of the static topic %s: %w", topic, err)
 	}
 	ctx, cancel := context.WithTimeout(svc.o.Registrar.Context(), tasks.Millis(svc.o.Config.Broker().ForwardTimeout))
 	defer cancel()
@@ -141,7 +141,7 @@ func (svc *Service) call(topic, broker string, req *codec.Command) (*codec.Comma
 			return svc.o.Registrar.Client().Call(ctx, addr, req)
 		}
 	}
-	return nil, fmt.Errorf("%s, which has a part of the static topic %s, has no master", broker, topic)
+	return nil, wording.Errorf("%s, which has a part of the static topic %s, has no master", broker, topic)
 }
 
 // ask is call for a request that must succeed.

@@ -1,16 +1,22 @@
 package operations_test
 
 import (
+	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"net"
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	. "skylark/broker/internal/brokertest"
+	"skylark/client"
 	"skylark/codec"
 	"skylark/internal/shared/insight"
 	"skylark/internal/wording"
@@ -119,4 +125,63 @@ func TestMirrorsHavePhrases(t *testing.T) {
 			require.Contains(t, warnings, text, "only the warnings that are shown keep their ids")
 		}
 	})
+}
+
+func TestLongMirrorProblemHasAPhrase(t *testing.T) {
+	TwoSites(t, "", func(t *testing.T, source, target *Site) {
+		target.Mirror(source.Creation())
+		target.Setup.Namesrv = client.DialerFunc(func(context.Context, string, string) (net.Conn, error) {
+			return nil, errors.New(strings.Repeat("x", 600))
+		})
+		target.Instance = target.Restart()
+		Elapse(SettleTime)
+		problem := target.MirrorStatus().Problem
+		require.Len(t, problem, 500)
+		requirePhrase(target.Peer, Request(codec.ReqListMirrors, nil, nil), "the source's name servers: {}",
+			strings.TrimPrefix(problem, "the source's name servers: "))
+	})
+}
+
+func TestDeniedPollsAndTheirAuditRecordsHavePhrases(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const id = "User:{} has no permission to access {} from {}, {}."
+		b := VirtualBroker(t, ACLConf)
+		b.CreateTopic("T", 1, 6)
+		u := b.AddUser("u", "Topic:T Sub", "Group:g Sub")
+		var polls []<-chan *codec.Command
+		for _, req := range []*codec.Command{PullRequest("g", "T", 0, 0, time.Hour),
+			PopRequest("T", 0, 1, time.Minute, time.Hour, nil),
+			Request(codec.ReqNotification, &codec.NotificationRequestHeader{ConsumerGroup: "g", Topic: "T", PollTime: 3600_000}, nil),
+		} {
+			req.Flag |= wording.Flag
+			polls = append(polls, u.Begin(req))
+		}
+		Elapse(time.Second)
+		b.MustCall(codec.ReqAuthDeleteACL, &codec.ACLRequestHeader{Subject: "User:u", Resource: "Topic:T"}, nil)
+		for i, poll := range polls {
+			resp := Await(t, poll)
+			assert.Equal(t, id, wording.Read(resp)[resp.Remark].ID, "poll %d: %s", i, resp.Remark)
+		}
+		plain := b.Call(codec.ReqGetAuditLog, nil, nil)
+		require.Nil(t, plain.Lookup(wording.Field))
+		worded := requirePhrase(b.Peer, Request(codec.ReqGetAuditLog, nil, nil), id,
+			"u", "Topic:T", "127.0.0.2", "no matched policies")
+		require.Equal(t, plain.Body, worded.Body)
+	})
+}
+
+func TestRefusalsOfStaticTopicsHavePhrases(t *testing.T) {
+	c := NewStaticCluster(t, "")
+	c.BeginMove(c.A, c.B)
+	c.Place(c.B, 1000)
+	c.A.Stop()
+	for _, req := range []*codec.Command{PullRequest("G", "T", 1, 0, 0),
+		Request(codec.ReqGetMinOffset, &codec.TopicQueueRequestHeader{Topic: "T", QueueID: 1}, nil),
+	} {
+		c.B.Eventually(func() bool { return strings.HasSuffix(c.B.Do(req.Clone()).Remark, "has no master") })
+		resp := requirePhrase(c.B.Peer, req, "{}, which has a part of the static topic {}, has no master", "broker-a", "T")
+		require.Equal(t, codec.RespSystemError, resp.Code)
+	}
+	requirePhrase(c.B.Peer, PullRequest("G", "T", 0, 0, 0), "this broker does not lead queue {} of the static topic {}",
+		"0", "T")
 }

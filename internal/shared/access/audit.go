@@ -11,6 +11,7 @@ import (
 
 	"skylark/internal/clock"
 	"skylark/internal/shared/insight"
+	"skylark/internal/wording"
 )
 
 // maxDenialsPerSecond bounds the denials that are recorded one by one.
@@ -25,19 +26,20 @@ type Audit struct {
 	denied  func(user string) // may be nil
 
 	// Separate, so that strangers cannot push the changes out.
-	recentChanges, recentDenials recent
+	recentChanges, recentDenials recent[insight.AuditRecord]
+	reasons                      recent[error] // of recentDenials
 }
 
 // maxRecent bounds the changes, and the denials, that are kept in memory.
 const maxRecent = 1000
 
 // recent holds the latest records.
-type recent struct {
+type recent[T any] struct {
 	mu      sync.Mutex
-	records []insight.AuditRecord
+	records []T
 }
 
-func (r *recent) add(record insight.AuditRecord) {
+func (r *recent[T]) add(record T) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.records = append(r.records, record); len(r.records) > maxRecent {
@@ -45,7 +47,7 @@ func (r *recent) add(record insight.AuditRecord) {
 	}
 }
 
-func (r *recent) appendTo(list []insight.AuditRecord) []insight.AuditRecord {
+func (r *recent[T]) appendTo(list []T) []T {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return append(list, r.records...)
@@ -54,6 +56,15 @@ func (r *recent) appendTo(list []insight.AuditRecord) []insight.AuditRecord {
 // Recent returns the latest changes, followed by the latest denials.
 func (a *Audit) Recent() []insight.AuditRecord {
 	return a.recentDenials.appendTo(a.recentChanges.appendTo(nil))
+}
+
+// Phrases returns the message ids of the latest denials.
+func (a *Audit) Phrases() wording.Table {
+	ids := wording.Table{}
+	for _, why := range a.reasons.appendTo(nil) {
+		ids.Add(why)
+	}
+	return ids
 }
 
 // Remember keeps an administrative request for Recent without logging it.
@@ -83,6 +94,7 @@ func (a *Audit) Denial(user string, remote netip.AddrPort, request string, why e
 	}
 	if a.denials.Add(1) <= maxDenialsPerSecond {
 		user = fmt.Sprintf("%.128s", user)
+		a.reasons.add(why)
 		a.recentDenials.add(insight.AuditRecord{Time: a.clock.Millis(), User: user, Remote: remote.String(), Request: request,
 			Result: why.Error(), Denied: true})
 		a.write(slog.LevelWarn, "access denied", "user", user, "remote", remote, "request", request, "result", why.Error())
