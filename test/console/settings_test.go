@@ -127,8 +127,11 @@ func TestRemarksAndAuditInChinese(t *testing.T) {
 		actions: ['a: b']})).then(r => window.refused = r)`)
 	assert.Contains(t, b.eval(`return said(refused.error)`), `操作 "a: b" 无效`, "the id comes from the broker")
 	b.eval(`import('/i18n.js').then(m => window.remember = m.remember)`)
-	assert.Equal(t, "嵌套超过 9 层", b.eval(`remember({'nested deeper than 9': {id: 'nested {} than {}', args: ['deeper', '9']}});
-		return said('nested deeper than 9')`), "an id without a translation is matched")
+	assert.Equal(t, "嵌套超过 9 层", b.eval(`return said('nested deeper than 9')`), "a text without an id is matched")
+	assert.Equal(t, "source a: 主题 t 不存在", b.eval(`remember({
+		'source a: Topic t does not exist': {id: 'source {}: {}', args: ['a', 'Topic t does not exist']},
+		'Topic t does not exist': {id: 'Topic {} does not exist', args: ['t']}});
+		return said('source a: Topic t does not exist')`), "the texts in an untranslated sentence go by their ids")
 }
 
 func TestComposedTextsInChinese(t *testing.T) {

@@ -39,7 +39,7 @@ function lookUp({id, args}) {
   return [translations.get(id), args];
 }
 
-// A remark that comes without a translated id is matched against its own table. The most specific entries come first.
+// A remark that comes without an id is matched against its own table. The most specific entries come first.
 const templates = Object.entries(zhRemarks).map(([english, chinese]) => ({parts: english.split('{}'), chinese}))
   .sort((a, b) => b.parts.join('').length - a.parts.join('').length);
 
@@ -81,11 +81,9 @@ function remark(text, depth = 0) {
 export function said(text, omit = '', depth = 0) {
   if (language === 'en' || !text) return text?.replace(omit, '');
   if (text.startsWith(omit)) text = text.slice(omit.length);
-  const phrase = phrases.get(text), english = text.replace(omit, '');
-  if (!phrase || depth > 100) return remark(english);
+  const phrase = phrases.get(text);
+  if (!phrase || depth > 100) return remark(text.replace(omit, ''));
   const [chinese, args] = lookUp(phrase);
-  const matched = chinese === undefined && /[a-z]/i.test(phrase.id) ? remark(english) : english;
-  if (matched !== english) return matched;
   return fill(chinese ?? phrase.id.replaceAll('}; {', '}；{'), args.map(arg => said(arg, omit, depth + 1)));
 }
 

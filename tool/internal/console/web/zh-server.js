@@ -324,7 +324,15 @@ export default {
   "the end of queue {}: {}": '队列 {} 的末尾：{}',
   "topic {} is compacted, and new readers will miss the keys of the removed queues": '主题 {} 是压缩主题，新的读取者将读不到被移除队列中的键',
 
-  // Ids of brokers that are too vague to be matched
+  // Ids of brokers that are never matched
+  "topic {} does not exist": '主题 {} 不存在',
+  "Topic {} does not exist": '主题 {} 不存在',
+  "group {} does not exist": '消费组 {} 不存在',
+  "Group {} does not exist": '消费组 {} 不存在',
+  "subscription group [{}] does not exist, {}": '消费组 {} 不存在，{}',
+  "topic[{}] not exist: {}": '主题 {} 不存在：{}',
+  "topic[{}] not exist, apply first please! ({}){}": '主题 {0} 不存在（{1}）',
+  "want a number from 1 to {}": '应为 1 到 {} 之间的数',
   "unsupported key: {}{}": '不支持的属性：{}{}',
   "attribute {} is {}: {}, or {}": '属性 {} 的值为 {}：{}，或 {}',
 };
