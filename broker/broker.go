@@ -12,6 +12,7 @@ import (
 	"skylark/broker/dedup"
 	"skylark/broker/internal/inside"
 	"skylark/broker/internal/remoting"
+	"skylark/broker/internal/roster"
 	"skylark/broker/internal/state"
 	"skylark/broker/pop"
 	"skylark/broker/replicas"
@@ -117,6 +118,7 @@ func newBroker(o Options, h inside.Hooks) (*Broker, error) {
 		return nil, err
 	}
 	b.state.origin = state.ReadOrigin(o.FS, o.Config.Store().StorePathRootDir, crashed)
+	missedReaders := roster.RanWithout(o.FS, o.Config.Store().StorePathRootDir)
 	if b.tls, err = servertls.Load(o.Config, o.FS, b.log); err != nil {
 		return nil, fmt.Errorf("broker: %w", err)
 	}
@@ -129,6 +131,7 @@ func newBroker(o Options, h inside.Hooks) (*Broker, error) {
 	if err := errors.Join(defaults.Save(), b.access.Open()); err != nil {
 		return nil, errors.Join(err, b.store.Close())
 	}
+	b.roster.TakeOver(o.Config.Store().StorePathRootDir, missedReaders && b.stale.Accounted())
 	if b.store.MaxPhyOffset() == 0 {
 		b.stale.NoteNewStore()
 	}

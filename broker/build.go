@@ -228,11 +228,10 @@ func (b *Broker) buildServices(h inside.Hooks, crashed bool) error {
 	b.consume = consume.New(consume.Options{
 		Config: b.o.Config, Clock: b.o.Clock, Log: b.log, Self: b.self, Tasks: b.tasks, Readers: b.readers, Durable: b.durable,
 		Latency: b.latency, Store: b.store, Stats: b.stats, Topics: b.topics, Groups: b.groups, Offsets: b.offsets,
-		Roster: b.roster, Crashed: crashed,
 		Filters: b.filters, Modes: b.modes, Consumers: b.clients.Consumers(), Subscriptions: b.subscriptions, Stale: b.stale,
 		Cold: b.cold, Clients: b.clients, Delivery: b.delivery, Retries: b.retries, Route: b.registrar.Route,
 		Cluster: b.cluster, Statics: b.statics, StaticQueues: b.staticQueues, PassedOver: b.passedOver, Pop: b.receive.Engine(),
-		Resets: b.resets,
+		Resets: b.resets, Roster: b.roster,
 		Refers: b.mirrors.Refers, HasReplicas: func() bool { return b.state.Logging() || b.cluster.ExpectsReplica() },
 	})
 	b.retention = retention.New(retention.Options{
@@ -269,7 +268,8 @@ func (b *Broker) buildCluster(h inside.Hooks, crashed bool) (err error) {
 		FollowsLogSize: b.defaults.FollowsLogSize(), TakeLogSize: b.takeLogSize,
 		Net: cluster.Network{Dialer: b.tls.Dialer(b.o.Dialer), HADialer: b.tls.ReplicationDialer(b.o.Dialer),
 			Credentials: b.access.Credentials(), Server: b.server, InFlight: b.inFlight, TopicSyncTimeout: h.TopicSyncTimeout},
-		Tables: cluster.Tables{Statics: b.statics, Topics: b.topics, Groups: b.groups, Offsets: b.offsets, Modes: b.modes},
+		Tables: cluster.Tables{Statics: b.statics, Topics: b.topics, Groups: b.groups, Offsets: b.offsets, Modes: b.modes,
+			Roster: b.roster},
 		Services: cluster.Services{Delivery: b.delivery, Produce: b.produce, Receive: b.receive, Escape: b.escape,
 			RestartConsumers: b.clients.RestartConsumers, DescribeMember: b.clients.DescribeMember, Horizons: b.horizons,
 			Mirrors: b.mirrors, Durable: b.durable, QueuedSends: func() int { return b.remoting.QueuedSends() },

@@ -51,7 +51,7 @@ func (b *Broker) Start() error {
 	b.cluster.Start()
 	b.savePeriodically(b.tasks, b.o.Config.Broker(), b.log)
 	b.tasks.Every(tasks.Millis(b.o.Config.Broker().FlushConsumerOffsetInterval), b.consume.SaveStale)
-	b.tasks.Every(tasks.Millis(b.o.Config.Broker().FlushConsumerOffsetInterval), b.consume.SaveRoster)
+	b.tasks.Go(b.consume.KeepRoster)
 	b.clients.Start()
 	b.access.Start(b.tasks)
 	b.cluster.StartKeyExchange()

@@ -11,7 +11,7 @@
 //
 // # Files
 //
-//	lock                                 locked while a broker runs; content "LOCK", of Java's "lock"
+//	lock                                 locked while a broker runs; content "LOCK" or "Lock", of Java's "lock"
 //	abort                                exists while a broker runs; process id in decimal, and a newline
 //	checkpoint                           4096 bytes: store times up to which files are flushed (checkpoint.Store)
 //	commitlog/<20 digits>                records one behind the other (codec.ParseRecord), a blank record at the end of

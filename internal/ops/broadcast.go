@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"time"
 
 	"skylark/codec"
 	"skylark/codec/body"
@@ -126,7 +125,7 @@ func (g *broadcastGroup) lagOfConnected(ctx context.Context, s *Session, b Broke
 		most = max(most, lag)
 	}
 	g.topics = slices.DeleteFunc(topics, func(topic string) bool {
-		return slices.ContainsFunc(queues, func(q Queue) bool { return q.Topic == topic && !g.reads(b, topic, q.ID, nil) })
+		return slices.ContainsFunc(queues, func(q Queue) bool { return q.Topic == topic && !g.reads(b, topic, q.ID) })
 	})
 	return most, err
 }
@@ -159,11 +158,8 @@ func (g *broadcastGroup) lagAmongClustering(ctx context.Context, s *Session, b B
 }
 
 // reads reports whether the lag of a known member includes a queue.
-func (g *broadcastGroup) reads(b Broker, topic string, id int32, except map[string]time.Time) bool {
-	for client, m := range g.members {
-		if _, skip := except[client]; skip {
-			continue
-		}
+func (g *broadcastGroup) reads(b Broker, topic string, id int32) bool {
+	for _, m := range g.members {
 		if slices.Contains(m.whole, topic) || m.held[body.MessageQueue{Topic: topic, BrokerName: b.Name, QueueID: id}] != nil {
 			return true
 		}
@@ -174,7 +170,7 @@ func (g *broadcastGroup) reads(b Broker, topic string, id int32, except map[stri
 // lagByPulls counts what follows the group's pulls in the queues for which no member answers, and returns their topics.
 // It leaves out the topics whose lag the broker has counted. It follows lagOfAbsent.
 func (g *broadcastGroup) lagByPulls(ctx context.Context, b Broker, now []insight.PulledQueue, counted []string,
-	drained drainedQueues, abandon abandoned,
+	drained drainedQueues,
 ) (lag int64, topics []string, _ error) {
 	for _, q := range now {
 		if key := (body.MessageQueue{Topic: q.Topic, QueueID: q.ID}); q.Begun || !g.lastPulls[key].Begun {
@@ -190,16 +186,13 @@ func (g *broadcastGroup) lagByPulls(ctx context.Context, b Broker, now []insight
 		return 0, nil, nil
 	}
 	queues, err := drained(ctx, topics)
-	others := clientName(g.name, insight.OtherClients)
 	for _, q := range queues {
 		last, pulled := g.lastPulls[body.MessageQueue{Topic: q.Topic, QueueID: q.ID}]
-		untold := g.clusters && pulled || !g.reads(b, q.Topic, q.ID, nil) && (last.Begun || len(g.members) == 0)
-		// A pull without a client id may be from any member, so one that is given up does not answer for it.
-		unnamed := g.recorded[q.Topic] && (g.clusters || !g.reads(b, q.Topic, q.ID, g.givenUp) && !abandon.has(others))
-		if n := int64(q.MaxOffset - max(last.Done, q.MinOffset)); n > 0 && (untold || unnamed) {
-			if lag += n; !untold && !g.clusters {
-				g.awaited = union(g.awaited, []string{others})
-			}
+		if g.hasUnnamed(q.Topic) {
+			continue
+		}
+		if g.clusters && (pulled || g.recorded[q.Topic]) || !g.reads(b, q.Topic, q.ID) && (last.Begun || len(g.members) == 0) {
+			lag += max(int64(q.MaxOffset-max(last.Done, q.MinOffset)), 0)
 		}
 	}
 	return lag, topics, err

@@ -19,9 +19,15 @@ const (
 
 // unreadByBroadcast lists the lag of the groups that keep their own offsets.
 func (run *retiring) unreadByBroadcast(ctx context.Context, l *look, groups []insight.GroupSummary) (remainders, error) {
-	starting, err := run.broadcasts.listReaders(ctx, l, "", run.s)
+	readers, err := run.broadcasts.listReaders(ctx, l, "", run.s)
 	if err != nil {
 		return nil, err
+	}
+	for _, name := range sortedKeys(run.broadcasts) {
+		if len(run.broadcasts[name].recorded) > 0 &&
+			!slices.ContainsFunc(groups, func(g insight.GroupSummary) bool { return g.Name == name }) {
+			groups = append(groups, insight.GroupSummary{Name: name}) // only a slave has seen it
+		}
 	}
 	members, errs := make([]body.ConsumerConnection, len(groups)), make([]error, len(groups))
 	parallel(len(groups), func(i int) {
@@ -30,7 +36,7 @@ func (run *retiring) unreadByBroadcast(ctx context.Context, l *look, groups []in
 		}
 	})
 	var list remainders
-	run.awaited, run.mayGrow = nil, starting
+	run.awaited, run.mayGrow, run.doubt = nil, readers.Starting, l.doubtAbout(readers, run.Abandon)
 	for i, g := range groups {
 		if errs[i] != nil {
 			return nil, errs[i]
@@ -54,7 +60,7 @@ func (run *retiring) unreadByBroadcast(ctx context.Context, l *look, groups []in
 			return nil, err
 		}
 		list.add(kind, g.Name, lag)
-		lag, pulled, err := seen.lagByPulls(ctx, l.master, g.Pulled, g.Topics, l.filledQueues, run.Abandon)
+		lag, pulled, err := seen.lagByPulls(ctx, l.master, g.Pulled, g.Topics, l.filledQueues)
 		if err != nil {
 			return nil, err
 		}

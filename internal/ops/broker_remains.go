@@ -99,6 +99,8 @@ func (run *retiring) emptied(ctx context.Context, l *look) error {
 	if text := run.report(append(list, stored...)); text.Error() != "" {
 		return finalError{errorf("this would be left behind: %s; save what you need, and name the rest with --abandon",
 			text)}
+	} else if run.doubt != nil {
+		return finalError{run.doubt}
 	}
 	return nil
 }

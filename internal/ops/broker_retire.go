@@ -37,6 +37,8 @@ type retiring struct {
 	awaited []string
 	// mayGrow says that consumers with unread messages may be reconnecting.
 	mayGrow bool
+	// doubt, if not nil, says why consumers with unread messages may be unknown.
+	doubt *phrase
 	// silent are abandoned groups that did not tell their offsets. Asking again could cost a timeout each time.
 	silent []string
 }
@@ -127,7 +129,9 @@ func (run *retiring) check(ctx context.Context, slaves []Broker) error {
 	l := &look{Session: run.s, master: own.Broker, slaves: slaves}
 	unread, err := run.unread(ctx, l)
 	stored, storedErr := run.stored(ctx, l)
-	run.report(append(unread, stored...))
+	if run.report(append(unread, stored...)); run.doubt != nil {
+		run.s.warnf("%s", run.doubt)
+	}
 	return cmp.Or(err, storedErr)
 }
 

@@ -14,25 +14,38 @@ import (
 )
 
 // listReaders adds the consumers that a replica group has on record for a topic, or with "" for all. The slaves are asked
-// too, because they serve pulls while there is no master. starting is insight.Readers.Starting.
-func (all broadcastGroups) listReaders(ctx context.Context, l *look, topic string, user *Session) (starting bool, _ error) {
+// too, because they serve pulls while there is no master. It returns their joint answer.
+func (all broadcastGroups) listReaders(ctx context.Context, l *look, topic string, user *Session) (insight.Readers, error) {
 	req := Request(codec.ReqListReaders, &insight.ReadersHeader{Topic: topic})
-	for i, b := range append([]Broker{l.master}, l.slaves...) {
-		readers, err := decodeInsight[insight.Readers](l.Call(ctx, b, req))
-		if err != nil && !insight.IsUnsupported(err) {
-			return false, err
-		}
-		if i == 0 {
-			if starting = readers.Starting; readers.Incomplete || err != nil {
-				user.warnf("%s has not always recorded its readers; check that all consumers that broadcast or keep their own "+
-					"offsets are running", b.Name)
-			}
-		}
-		for _, r := range readers.List {
-			all.get(r.Group).noteReader(r)
-		}
+	own, err := decodeInsight[insight.Readers](l.Call(ctx, l.master, req))
+	if insight.IsUnsupported(err) {
+		own, err = l.guessReaders(ctx, topic)
 	}
-	return starting, nil
+	if err != nil {
+		return own, err
+	}
+	for _, b := range l.slaves {
+		theirs, err := decodeInsight[insight.Readers](l.Call(ctx, b, req))
+		if err != nil && !insight.IsUnsupported(err) {
+			return own, err
+		}
+		own.List, own.Gap = append(own.List, theirs.List...), own.Gap || theirs.Gap
+		own.Doubtful, own.Incomplete = append(own.Doubtful, theirs.Doubtful...), own.Incomplete || theirs.Incomplete
+	}
+	if own.Incomplete {
+		user.warnf("%s has not always recorded its readers; check that all consumers that broadcast or keep their own "+
+			"offsets are running", l.master.Name)
+	}
+	if own.LacksSlave {
+		user.warnf("a replica of %s is not connected, and may have served consumers that the others do not know", l.master.Name)
+	}
+	for _, g := range all {
+		clear(g.recorded) // a heartbeat may have named a reader since
+	}
+	for _, r := range own.List {
+		all.get(r.Group).noteReader(r)
+	}
+	return own, nil
 }
 
 // noteReader takes a consumer to have read nothing, until it tells its offsets or pulls.
@@ -42,6 +55,12 @@ func (g *broadcastGroup) noteReader(r insight.Reader) {
 		m.whole = append(slices.Clip(m.whole), r.Topic)
 		g.members[r.Client] = m
 	}
+}
+
+// hasUnnamed reports whether a client without an id has read a topic beside known broadcasters. The last pulls may be
+// theirs, so it counts as an absent member.
+func (g *broadcastGroup) hasUnnamed(topic string) bool {
+	return g.recorded[topic] && len(g.members) > 0 && !g.clusters
 }
 
 // absences describes the members of a group that were offline at the last look, and may be behind.
@@ -67,6 +86,11 @@ func (g *broadcastGroup) lagOfAbsent(ctx context.Context, s *Session, b Broker, 
 	absent, missed := maps.Clone(g.members), g.givenUp
 	for _, c := range online.ConnectionSet {
 		delete(absent, c.ClientID)
+	}
+	for topic := range g.recorded {
+		if g.hasUnnamed(topic) {
+			absent[insight.OtherClients] = broadcaster{whole: union(absent[insight.OtherClients].whole, []string{topic})}
+		}
 	}
 	if g.absences = (absences{givenUp: map[string]time.Time{}}); len(absent) == 0 {
 		return 0, nil

@@ -33,6 +33,8 @@ type unread struct {
 	offline []string
 	// mayGrow says that consumers with unread messages may be reconnecting.
 	mayGrow bool
+	// doubt, if not nil, says why consumers with unread messages may be unknown.
+	doubt *phrase
 }
 
 func (u unread) phrase() *phrase {
@@ -54,6 +56,9 @@ func (sh *shrink) plan(ctx context.Context, p *Plan, action string, drain bool) 
 		return errorf("the unread messages of %s cannot be counted; --abandon GROUP or --no-drain gives them up: %w",
 			sh.after.Topic, err)
 	}
+	if left.doubt != nil {
+		sh.s.warnf("%s", left.doubt)
+	}
 	if left.messages > 0 {
 		action = sh.s.textf("%s; first drains %s", action, left.phrase())
 	}
@@ -67,14 +72,11 @@ func (sh *shrink) unread(ctx context.Context) (u unread, _ error) {
 	if err = cmp.Or(err, unknown); err != nil {
 		return u, err
 	}
-	starting, err := sh.listReaders(ctx)
-	if err != nil {
+	if err := sh.listReaders(ctx, &u, len(queues) > 0); err != nil {
 		return u, err
 	}
-	u.ends, u.mayGrow = ends, starting && len(queues) > 0
+	u.ends = ends
 	for _, name := range union(groups, sortedKeys(sh.broadcasts)) {
-		g := sh.broadcasts.get(name)
-		g.awaited, g.mayReturn = nil, false // in case the group has been deleted
 		if sh.abandon.has(name) {
 			sh.s.warnf("the group %s is given up, and may miss messages", name)
 			continue
@@ -83,6 +85,7 @@ func (sh *shrink) unread(ctx context.Context) (u unread, _ error) {
 		if err != nil {
 			return u, err
 		}
+		g := sh.broadcasts.get(name)
 		u.offline, u.mayGrow = append(u.offline, g.awaited...), u.mayGrow || g.mayReturn
 		if lag > 0 {
 			u.messages, u.byGroup = u.messages+lag, append(u.byGroup, fmt.Sprintf("%s: %d", name, lag))
@@ -92,16 +95,20 @@ func (sh *shrink) unread(ctx context.Context) (u unread, _ error) {
 }
 
 // listReaders looks the slaves up each time, since one may stop or take over during the drain.
-func (sh *shrink) listReaders(ctx context.Context) (starting bool, _ error) {
+func (sh *shrink) listReaders(ctx context.Context, u *unread, hasMessages bool) error {
 	l := &look{Session: sh.s.fork(), master: sh.broker}
 	if l.Broker = ""; l.Direct == "" {
 		replicas, err := l.replicasOf(ctx, sh.broker.Name)
 		if err != nil {
-			return false, err
+			return err
 		}
 		l.slaves = slices.DeleteFunc(replicas, func(b Broker) bool { return b.Addr == sh.broker.Addr })
 	}
-	return sh.broadcasts.listReaders(ctx, l, sh.after.Topic, sh.s)
+	list, err := sh.broadcasts.listReaders(ctx, l, sh.after.Topic, sh.s)
+	if err == nil && hasMessages {
+		u.mayGrow, u.doubt = list.Starting, l.doubtAbout(list, sh.abandon)
+	}
+	return err
 }
 
 // readers returns the groups that may read the topic.
@@ -120,8 +127,11 @@ func (sh *shrink) readers(ctx context.Context) ([]string, error) {
 // lagOf goes by a group's offsets, by what its members tell, or else by its last pulls.
 func (sh *shrink) lagOf(ctx context.Context, group string, queues []Queue) (int64, error) {
 	g, err := sh.s.inspect(ctx, sh.broker, &insight.GroupHeader{Group: group})
-	if KindOf(err) == NotFound {
-		return 0, nil
+	if KindOf(err) == NotFound { // it is deleted, or only a slave has seen it
+		if g = new(insight.Group); len(sh.broadcasts.get(group).recorded) == 0 {
+			delete(sh.broadcasts, group)
+			return 0, nil
+		}
 	} else if err != nil {
 		return 0, err
 	}
@@ -143,7 +153,7 @@ func (sh *shrink) lagOf(ctx context.Context, group string, queues []Queue) (int6
 			lag, counted = lag+q.Lag, []string{q.Topic}
 		}
 	}
-	unpulled, _, err := seen.lagByPulls(ctx, sh.broker, g.Pulled, counted, drained, sh.abandon)
+	unpulled, _, err := seen.lagByPulls(ctx, sh.broker, g.Pulled, counted, drained)
 	return lag + unpulled, err
 }
 
@@ -251,6 +261,9 @@ func (sh *shrink) awaitDrained(ctx context.Context, p *Plan) ([]int64, error) {
 	for began, moved := time.Now(), time.Now(); ; {
 		left, err := sh.unread(ctx)
 		if err != nil || left.messages == 0 && !left.mayGrow {
+			if err == nil && left.doubt != nil {
+				err = left.doubt
+			}
 			return left.ends, err
 		}
 		if left.messages == 0 {

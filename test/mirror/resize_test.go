@@ -71,7 +71,8 @@ func TestReplaceAJavaBroker(t *testing.T) {
 	r.retireWithoutABroadcaster("away (unread, group offline: 1)")
 	r.java.tell("short")
 	require.NoError(t, r.old.Client.CommitOffset(t.Context(), r.masterOf("broker-a"), "away", "Side", 1, 1))
-	r.switchOff(r.begin(r.retire))
+	require.Contains(t, r.awaitExit(r.begin(r.retire), 1), "the groups everyone may have offline clients")
+	r.switchOff(r.begin(r.retire + " --abandon everyone/others"))
 	require.Subset(t, r.java.printed("consumed"), []string{"passed to Java", "level 19"})
 }
 

@@ -115,4 +115,5 @@ func FillQueue(t testing.TB, b *Instance, n int) {
 		b.MustSend("T", 0, BenchProps, string(append(data[:1020:1020], fmt.Sprintf("%04d", i)...)))
 	}
 	b.WaitQueue("T", 0, n)
+	b.Do(PullRequest("g", "T", 0, 0, 0)) // only its first pull leaves the event loop, for the list of readers
 }

@@ -98,16 +98,28 @@ func (svc *Service) registerConsumer(cl conn.Client, cd *body.ConsumerData,
 
 // noteBroadcaster puts a broadcasting consumer on the roster. It may stop before it pulls, or pull from another replica.
 func (svc *Service) noteBroadcaster(reg *conn.Registration) {
-	if reg.Model != body.Broadcasting || reg.WithoutSub {
+	if reg.Model != body.Broadcasting {
 		return
 	}
+	if s := SessionOf(reg.Client.Conn); s != nil {
+		svc.o.Roster.Name(&s.Unnamed, reg.Group, reg.Client.ID, svc.o.Self.IsSlave())
+	}
+	var topics []string
 	for _, sub := range reg.Subscription {
-		if t := svc.o.Topics.Get(sub.Data.Topic); t != nil {
-			svc.o.Roster.Note(insight.Reader{Group: reg.Group, Topic: t.Name, Client: reg.Client.ID}, svc.o.Self.IsSlave())
+		topics = append(topics, sub.Data.Topic)
+	}
+	if len(topics) == 0 && !reg.WithoutSub && reg.Type == body.ConsumeActively { // it may have pulled on an earlier connection
+		topics = svc.o.Roster.Unnamed(reg.Group)
+	}
+	isNew := false
+	for _, name := range topics {
+		if t := svc.o.Topics.Get(name); t != nil {
+			e := svc.o.Roster.Note(insight.Reader{Group: reg.Group, Topic: t.Name, Client: reg.Client.ID}, nil, svc.o.Self.IsSlave())
+			isNew = isNew || e != nil && !e.Confirmed()
 		}
 	}
-	if len(reg.Subscription) == 0 && reg.Type == body.ConsumeActively {
-		svc.o.Roster.Claim(reg.Group, reg.Client.ID, svc.o.Self.IsSlave())
+	if isNew {
+		svc.o.Roster.Save()
 	}
 }
 

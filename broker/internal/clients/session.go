@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 
 	"skylark/broker/broadcast"
+	"skylark/broker/internal/roster"
 	"skylark/broker/stats"
 	"skylark/internal/linger"
 	"skylark/internal/shared/access"
@@ -32,6 +33,8 @@ type Session struct {
 	Starts atomic.Pointer[Starts]
 	// ClientID is that of the latest heartbeat, or nil.
 	ClientID atomic.Pointer[string]
+	// Unnamed is what it has pulled before a heartbeat named it.
+	Unnamed roster.Sender
 	// Caller sent the latest request, and Registrant the latest accepted heartbeat. Both are nil without access control.
 	Caller, Registrant atomic.Pointer[access.Caller]
 	Connection         access.Connection

@@ -4,6 +4,8 @@ import (
 	"net/netip"
 	"path"
 	"slices"
+	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -24,6 +26,7 @@ type follower struct {
 	poller *polling.Poller // nil if it follows the state records
 
 	id       int64 // 0 if it has not said
+	brokerID int64
 	diskFull bool
 }
 
@@ -33,6 +36,9 @@ type followers struct {
 	all []*follower
 	// seen means that this store has ever had one. After a restart the broker then expects it back.
 	seen atomic.Bool
+	// known are the broker ids of the slaves with fixed roles that it has had. saving guards it.
+	known  []string
+	saving sync.Mutex
 }
 
 func (fs *followers) list() []*follower {
@@ -73,7 +79,7 @@ func (node *Node) GroupName() string {
 	return node.o.Config.Broker().BrokerClusterName + "#" + node.o.Config.Broker().BrokerName
 }
 
-// replicatedPath is an empty file that stands for followers.seen.
+// replicatedPath is a file that stands for followers.seen, and lists followers.known.
 func (node *Node) replicatedPath() string {
 	return path.Join(node.o.Config.Store().StorePathRootDir, "config", "replicated")
 }
@@ -86,14 +92,44 @@ func (node *Node) AddFollower(c reactor.Conn) {
 // AwaitSlaves holds a master's progress back until the slaves on the poller's host have the log that it refers to.
 func (node *Node) AwaitSlaves(poller netip.Addr) error { return node.polling.AwaitSlaves(poller) }
 
+func (node *Node) loadFollowers() {
+	ids, err := vfs.ReadFile(node.o.FS, node.replicatedPath())
+	node.followers.seen.Store(err == nil)
+	node.followers.known = strings.Fields(string(ids))
+}
+
+func (f *follower) name() string { return strconv.FormatInt(f.brokerID, 10) }
+
 func (node *Node) addFollower(f *follower) {
-	node.followers.add(f)
-	if !node.followers.seen.Swap(true) {
-		if err := vfs.WriteFileAtomic(node.o.FS, node.replicatedPath(), nil, false); err != nil {
-			node.o.Log.Warn("cannot record that this broker has a replica", "error", err)
-			node.followers.seen.Store(false)
-		}
+	fs := &node.followers
+	fs.add(f)
+	fs.saving.Lock()
+	defer fs.saving.Unlock()
+	known := fs.known
+	if node.controlled == nil && f.brokerID != 0 && len(known) < ha.MaxSlaves && !slices.Contains(known, f.name()) {
+		known = append(known, f.name())
+	} else if fs.seen.Load() {
+		return
 	}
+	if err := vfs.WriteFileAtomic(node.o.FS, node.replicatedPath(), []byte(strings.Join(known, " ")), false); err != nil {
+		node.o.Log.Warn("cannot record that this broker has a replica", "error", err)
+		return
+	}
+	fs.known = known
+	fs.seen.Store(true)
+}
+
+// LacksSlave reports whether a master expects a slave that is not connected. It may wait.
+func (node *Node) LacksSlave() bool {
+	fs, connected := &node.followers, node.followers.list()
+	if node.controlled != nil {
+		return len(node.Slaves())+1 < node.o.Config.Store().TotalReplicas
+	}
+	fs.saving.Lock()
+	defer fs.saving.Unlock()
+	return fs.seen.Load() && len(connected) == 0 || slices.ContainsFunc(fs.known, func(id string) bool {
+		return !slices.ContainsFunc(connected, func(f *follower) bool { return f.name() == id })
+	})
 }
 
 // ServeMaster handles the requests that a master sends to its follower.

@@ -22,6 +22,7 @@ import (
 	"skylark/broker/internal/local"
 	"skylark/broker/internal/polling"
 	"skylark/broker/internal/registry"
+	"skylark/broker/internal/roster"
 	"skylark/broker/internal/state"
 	"skylark/broker/internal/tasks"
 	"skylark/broker/member"
@@ -89,6 +90,8 @@ type Tables struct {
 	Groups  *group.Manager
 	Offsets *offset.Manager
 	Modes   *pop.ModeManager
+	// Roster is not copied. A slave offers its own entries to a master that writes state records.
+	Roster *roster.Table
 }
 
 // Services are what a change of role starts, stops or waits for.
@@ -172,6 +175,7 @@ type Node struct {
 	followers  followers
 	polling    *polling.Member
 	askPending atomic.Bool  // see AskController
+	electedAt  atomic.Int64 // see ElectedAt
 	topicsAsOf atomic.Int64 // when a master last changed the topic table that this broker has, in ms
 
 	mu         sync.Mutex
@@ -198,8 +202,7 @@ func (node *Node) initRole() error {
 	if v := node.o.Tables.Topics.DataVersion(); v.Counter > 0 {
 		node.topicsAsOf.Store(v.Timestamp)
 	}
-	_, err := node.o.FS.Stat(node.replicatedPath())
-	node.followers.seen.Store(err == nil)
+	node.loadFollowers()
 	node.o.Store.SetRepairSource(node.FetchLog)
 	node.warnOfIdleSyncMaster()
 	node.warnOfLossyFailover()

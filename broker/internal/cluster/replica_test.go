@@ -100,8 +100,9 @@ func newReplica(t *testing.T, e *servicetest.Env, other peer) replica {
 	offline := client.DialerFunc(func(context.Context, string, string) (net.Conn, error) { return nil, net.ErrClosed })
 	node, err := New(Options{Config: e.Config, FS: e.FS, Clock: e.Clock, Log: e.Log, BaseLog: e.Log, Self: e.Self,
 		Tasks: e.Tasks, Store: e.Store, State: log, Access: users, Registrar: e.Registrar(other.serve),
-		Net:    Network{Dialer: offline, HADialer: offline, InFlight: e.InFlight},
-		Tables: Tables{Statics: e.Statics, Topics: e.Topics, Groups: e.Groups, Offsets: e.Offsets, Modes: e.Modes},
+		Net: Network{Dialer: offline, HADialer: offline, InFlight: e.InFlight},
+		Tables: Tables{Statics: e.Statics, Topics: e.Topics, Groups: e.Groups, Offsets: e.Offsets, Modes: e.Modes,
+			Roster: e.Roster},
 		Services: Services{Delivery: watched, Mirrors: watched, Receive: pops, Horizons: horizons, WakePolls: func() {},
 			Produce:          produce.New(produce.Options{Config: e.Config}),
 			RestartConsumers: func(func(string) (*body.TopicRouteData, error)) {},

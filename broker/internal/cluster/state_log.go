@@ -42,6 +42,10 @@ type FollowStateHeader struct {
 	// DiskFull means that the replica with this ID would refuse producers.
 	DiskFull bool  `ext:"diskFull"`
 	ID       int64 `ext:"replicaId"`
+	// BrokerID tells the slaves with fixed roles apart.
+	BrokerID int64 `ext:"brokerId"`
+	// Readers is a roster.Table.Offer.
+	Readers string `ext:"readers"`
 }
 
 // FollowStateResponse is the header of its response.
@@ -79,12 +83,16 @@ func (node *Node) ServeFollowState(c reactor.Conn, h *FollowStateHeader) (*Follo
 	if node.o.Self.IsSlave() || node.Standby() {
 		return nil, ErrNotMaster
 	}
-	node.addFollower(&follower{conn: c, id: h.ID, diskFull: h.DiskFull})
+	node.addFollower(&follower{conn: c, id: h.ID, brokerID: h.BrokerID, diskFull: h.DiskFull})
 	if h.Complete && !h.Offered && !node.o.State.Logging() {
 		return &FollowStateResponse{Blank: true}, nil
 	}
 	// A slave with a longer log has something to cut first, or this master has lost its disk and must stay empty.
 	if h.LogEnd <= node.o.Store.MaxPhyOffset() {
+		hasTopic := func(name string) bool { return node.o.Tables.Topics.Get(name) != nil }
+		if err := node.o.Tables.Roster.Adopt(h.Readers, hasTopic); err != nil {
+			return nil, refusal.New(codec.RespInvalidParameter, err.Error())
+		}
 		if err := node.o.State.Serve(state.Status{Complete: h.Complete, ReadFrom: h.ReadFrom}); err != nil {
 			return nil, refusal.New(codec.RespSystemError, err.Error())
 		}
@@ -95,19 +103,19 @@ func (node *Node) ServeFollowState(c reactor.Conn, h *FollowStateHeader) (*Follo
 // joinMaster finds out how the master shares its state, and has it append a snapshot if this slave needs one. It returns
 // the end of a logging master's log.
 func (node *Node) joinMaster(ctx context.Context) (end store.PhyOffset, err error) {
-	h, err := node.askToFollow(ctx, false)
+	h, err := node.askToFollow(ctx, false, "")
 	if err == nil && h.Blank && node.controlled != nil {
-		h, err = node.askToFollow(ctx, true)
+		h, err = node.askToFollow(ctx, true, "")
 	} else if err == nil && h.Blank {
 		node.polling.CopyUsers(ctx)
 		if err = node.sync.Load().OfferIfOlder(ctx); err == nil {
-			h, err = node.askToFollow(ctx, true)
+			h, err = node.askToFollow(ctx, true, "")
 		}
 	}
 	return h.LogEnd, err
 }
 
-func (node *Node) askToFollow(ctx context.Context, offered bool) (h FollowStateResponse, err error) {
+func (node *Node) askToFollow(ctx context.Context, offered bool, readers string) (h FollowStateResponse, err error) {
 	addr, c := node.master(), node.o.Registrar.Client()
 	if addr == "" {
 		return h, errNoMaster
@@ -121,7 +129,8 @@ func (node *Node) askToFollow(ctx context.Context, offered bool) (h FollowStateR
 	st, req := node.o.State.Status(), codec.NewRequest(codec.ReqFollowState)
 	full := node.diskFull()
 	codec.EncodeHeader(req, &FollowStateHeader{Group: node.GroupName(), Complete: st.Complete, ReadFrom: st.ReadFrom,
-		LogEnd: node.o.Store.MaxPhyOffset(), Offered: offered, DiskFull: full, ID: node.Replicas().ID})
+		LogEnd: node.o.Store.MaxPhyOffset(), Offered: offered, DiskFull: full, ID: node.Replicas().ID,
+		BrokerID: node.o.Config.Broker().BrokerId, Readers: readers})
 	if offered && node.controlled != nil {
 		req.Body = node.o.State.Image()
 	}

@@ -8,6 +8,7 @@ import (
 	"skylark/broker/group"
 	"skylark/broker/internal/clients"
 	"skylark/broker/internal/refusal"
+	"skylark/broker/internal/roster"
 	"skylark/broker/offset"
 	"skylark/broker/pop"
 	"skylark/broker/topic"
@@ -42,6 +43,8 @@ type Origin struct {
 	asked logicalPosition
 	// hasReport says that the client has answered a question since it sent the pull, or has failed to.
 	hasReport bool
+	// awaitedEntry says that it has waited for its entry on the roster.
+	awaitedEntry bool
 }
 
 // Result is the outcome of a pull. It is valid only during Respond.
@@ -98,6 +101,8 @@ type Pull struct {
 	data  *consumerfilter.Entry // of an SQL92 subscription from a heartbeat
 	// parkedWith is the subscription with which a woken pull has waited.
 	parkedWith *conn.Subscription
+
+	entry *roster.Entry // of its sender, or nil
 
 	static staticRead
 	match  consumerfilter.MessageFilter
@@ -168,11 +173,18 @@ func (q *Pull) serve() pullOutcome {
 	}
 	svc, h := q.svc, &q.Header
 	if svc.o.Cold.Enabled() {
+		q.noteReader() // a pull that limitCold holds is not noted when it wakes
+		if outcome, done := q.awaitEntry(); done {
+			return outcome
+		}
 		if outcome, done := q.limitCold(); done {
 			return outcome
 		}
 	}
 	if outcome, done := q.correctStart(); done {
+		return outcome
+	}
+	if outcome, done := q.awaitEntry(); done {
 		return outcome
 	}
 	if at, reset := q.takeReset(); reset {

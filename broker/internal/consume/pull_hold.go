@@ -29,7 +29,7 @@ type heldPull struct {
 	text     []byte
 	matchAll bool // the subscription cannot rule a message out; see Pull.byOrigin
 	cold     bool // it has waited because its group reads too much cold data
-	anew     bool // it has waited for its subscription, and has not been served
+	anew     bool // it has waited in postpone, and has not been served
 	charged  int  // bytes taken from the account of conn
 
 	deadline int64        // see Pull
@@ -123,6 +123,28 @@ func (q *Pull) keep() *heldPull {
 	hp.svc, hp.sub, hp.Origin, hp.deadline = q.svc, q.sub, q.Origin, q.deadline
 	hp.keepHeader(&q.Header)
 	return hp
+}
+
+// postpone holds a pull that has not been served, and runs it anew at its Wake. hold arranges that call, or returns false.
+func (q *Pull) postpone(hold func(*heldPull) bool) bool {
+	if !q.first || q.Oneway {
+		return false
+	}
+	w := heldPulls.Get().(*heldPull)
+	w.svc, w.Origin, w.anew = q.svc, q.Origin, true
+	w.keepHeader(&q.Header)
+	id := q.Header.ProxyForwardClientID
+	w.h.ProxyForwardClientID = slices.Clone(id[:min(len(id), maxClientIDBytes)])
+	if w.h.QueueOffset, w.h.SuspendTimeoutMillis = q.requested, q.Header.SuspendTimeoutMillis; q.longPoll {
+		w.h.SysFlag |= codec.PullFlagSuspend
+	}
+	w.h.SysFlag &^= codec.PullFlagCommitOffset // a later commit may overtake it
+	if !w.charge() || !hold(w) {
+		w.release()
+		return false
+	}
+	q.refused = true
+	return true
 }
 
 // keepHeader copies the header, with all its text in one buffer.
@@ -219,11 +241,15 @@ func (s *wake) add(w *heldPull, mayWait bool) bool {
 	if q.deadline, q.grant = w.deadline, w.grant; w.ticket != nil {
 		q.grant, w.ticket = w.ticket.Leave(), nil
 	}
-	s.span.Count(latency.Wake, w.requestCode())
+	class := latency.Wake
+	if w.anew { // it has not waited for messages
+		class = latency.Pull
+	}
+	s.span.Count(class, w.requestCode())
 	if q.parkedWith = w.sub; w.anew && (!mayWait || !w.svc.Pull(q)) || !w.anew && q.serve() == pullWouldWait {
 		w.woken, w.grant, q.grant = s.span.Began(), q.grant, rate.Grant{}
 		if w.svc.o.Readers.Submit(func() { w.serve(true) }) {
-			s.span.Uncount(latency.Wake)
+			s.span.Uncount(class)
 			return false
 		}
 		w.grant.Settle(0)

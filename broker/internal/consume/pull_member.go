@@ -67,20 +67,8 @@ func (q *Pull) use(sub *conn.Subscription) (ok bool, outcome pullOutcome) {
 
 // awaitSubscription holds a long poll while its client is asked for its filter, and then runs it anew.
 func (q *Pull) awaitSubscription() bool {
-	if !q.first || q.Oneway || !q.longPoll {
-		return false
-	}
-	w := heldPulls.Get().(*heldPull)
-	w.svc, w.Origin, w.anew = q.svc, q.Origin, true
-	w.hasReport = true
-	w.keepHeader(&q.Header)
-	w.h.QueueOffset, w.h.SuspendTimeoutMillis = q.requested, q.Header.SuspendTimeoutMillis
-	w.h.SysFlag |= codec.PullFlagSuspend
-	w.h.SysFlag &^= codec.PullFlagCommitOffset // a later commit may overtake it
-	if !w.charge() || !q.svc.o.Clients.AskSubscription(q.Conn, q.group.Name, q.topic.Name, q.Header.SubVersion, w.Wake) {
-		w.release()
-		return false
-	}
-	q.refused = true
-	return true
+	return q.longPoll && q.postpone(func(w *heldPull) bool {
+		w.hasReport = true
+		return q.svc.o.Clients.AskSubscription(q.Conn, q.group.Name, q.topic.Name, q.Header.SubVersion, w.Wake)
+	})
 }

@@ -7,6 +7,7 @@ import (
 
 	"skylark/broker/conn"
 	"skylark/broker/internal/clients"
+	"skylark/broker/internal/refusal"
 	"skylark/broker/statictopic"
 	"skylark/codec"
 	"skylark/store"
@@ -212,7 +213,7 @@ func (q *Pull) answerStart(since int64, settle func(codec.QueueOffset) codec.Que
 		if since != never {
 			start, err := svc.staticStart(queue, since)
 			if err != nil {
-				res.Remark = err.Error()
+				res.Remark, res.Cause = err.Error(), refusal.Newf(res.Code, "%v", err)
 				return
 			}
 			at = min(start, end)

@@ -4,62 +4,97 @@ import (
 	"slices"
 
 	"skylark/broker/internal/clients"
+	"skylark/broker/internal/tasks"
 	"skylark/codec"
 	"skylark/internal/shared/insight"
 )
 
-// noteReader puts the sender of a pull on the roster, unless the broker keeps its offsets.
-func (q *Pull) noteReader() {
-	if q.Mirror || q.Header.SysFlag&codec.PullFlagCommitOffset != 0 && q.Header.CommitOffset >= 0 {
-		return
-	}
-	r := insight.Reader{Group: q.group.Name, Topic: q.topic.Name}
-	if _, members := q.broadcastState(); members != nil || len(q.Header.ProxyForwardClientID) > 0 {
-		r.Client = q.reader().ClientID
-	} else if _, ok := q.svc.o.Offsets.Query(r.Group, r.Topic, q.Header.QueueID); ok {
-		return
-	}
-	q.svc.o.Roster.Note(r, q.svc.o.Self.IsSlave())
-}
-
 // ListReaders returns the consumers that keep their own offsets in a topic, or with "" in any topic.
 func (svc *Service) ListReaders(topic string) insight.Readers {
-	all := insight.Readers{Incomplete: svc.o.Roster.Incomplete() || topic != "" && svc.o.Stale.Unrecorded(topic)}
-	if topic == "" {
+	all := insight.Readers{Gap: svc.o.Roster.HasGap()}
+	all.List = slices.DeleteFunc(svc.o.Roster.List(topic), func(r insight.Reader) bool {
+		return svc.o.Topics.Get(r.Topic) == nil || svc.isOnlyUnnamed(r) && len(svc.o.Offsets.Offsets(r.Group, r.Topic)) > 0
+	})
+	inherited, isMaster := svc.o.Roster.Inherited(), !svc.o.Self.IsSlave()
+	unrecorded := func(name string) bool { return inherited || isMaster && svc.o.Stale.Unrecorded(name) }
+	if all.Incomplete = topic != "" && unrecorded(topic); topic == "" {
 		for name := range svc.o.Store.UnsortedTopics() {
-			all.Incomplete = all.Incomplete || !codec.IsLMQ(name) && !codec.IsSystemTopic(name) && svc.o.Stale.Unrecorded(name)
+			all.Incomplete = all.Incomplete || !codec.IsLMQ(name) && !codec.IsSystemTopic(name) && unrecorded(name)
 		}
 	}
+	all.LacksSlave = isMaster && svc.o.Cluster.LacksSlave()
+	// Only with fixed roles does a slave serve a broadcaster of which its master has not heard.
+	if unheard := all.LacksSlave && !svc.o.Config.Broker().EnableControllerMode; unheard || all.Incomplete {
+		all.Doubtful = svc.doubtfulGroups(topic, func(name string) bool { return unheard || unrecorded(name) })
+	}
 	recently := svc.o.Clock.Millis() - clients.HeartbeatWaitMillis
-	all.Starting = svc.o.Self.StartMillis > recently && (all.Incomplete || svc.o.Crashed) || svc.slaveAt.Load() > recently
-	all.List = slices.DeleteFunc(svc.o.Roster.List(topic), func(r insight.Reader) bool {
-		return svc.isDeleted(r) || r.Client == "" && len(svc.o.Offsets.Offsets(r.Group, r.Topic)) > 0
-	})
+	all.Starting = svc.o.Self.StartMillis > recently && (all.Incomplete || all.Gap) || svc.o.Cluster.ElectedAt() > recently
 	return all
 }
 
-func (svc *Service) isDeleted(r insight.Reader) bool {
-	return svc.o.Groups.Get(r.Group) == nil || svc.o.Topics.Get(r.Topic) == nil
+// doubtfulGroups returns insight.Readers.Doubtful. mayLack selects the topics whose list may lack readers.
+func (svc *Service) doubtfulGroups(topic string, mayLack func(topic string) bool) (names []string) {
+	broadcasts := map[string]bool{}
+	for _, r := range svc.o.Roster.List(topic) {
+		broadcasts[r.Group] = broadcasts[r.Group] || r.Client != "" && mayLack(r.Topic)
+	}
+	for _, g := range svc.o.Groups.All() {
+		members := svc.o.Consumers.Get(g.Name)
+		// The roster has the subscriptions of connected push consumers that broadcast, and the pulls of clustering groups.
+		explained := members != nil && len(members.IDs()) > 0 && (members.Pushes() || !members.Broadcasting())
+		if broadcasts[g.Name] ||
+			!explained && svc.o.Topics.Get(codec.RetryTopic(g.Name)) != nil && len(svc.o.Offsets.TopicsOf(g.Name)) == 0 {
+			names = append(names, g.Name)
+		}
+	}
+	return slices.DeleteFunc(names, insight.IsOwnGroup)
+}
+
+// isOnlyUnnamed reports whether a group's committed offsets can stand for a reader. Beside broadcasters, they may be old.
+func (svc *Service) isOnlyUnnamed(r insight.Reader) bool {
+	return r.Client == "" && !svc.o.Roster.HasNamed(r.Group, r.Topic)
 }
 
 // commitsEverywhere reports whether a group that once pulled without offsets now has one in each queue.
 func (svc *Service) commitsEverywhere(r insight.Reader) bool {
 	t := svc.o.Topics.Get(r.Topic)
-	all := t != nil && r.Client == ""
+	all := t != nil && svc.isOnlyUnnamed(r)
 	for id := int32(0); all && id < t.Config.ReadQueueNums; id++ {
 		_, all = svc.o.Offsets.Query(r.Group, r.Topic, id)
 	}
 	return all
 }
 
-// SaveRoster removes the entries that are no longer needed, and saves the others.
-func (svc *Service) SaveRoster() {
-	isSlave := svc.o.Self.IsSlave()
-	if !isSlave {
-		svc.o.Roster.Forget(svc.commitsEverywhere)
-	} else if svc.o.Store.MaxPhyOffset() > 0 {
-		svc.slaveAt.Store(svc.o.Clock.Millis())
+// KeepRoster saves and replicates the roster until the broker stops: periodically, and at once when a pull waits.
+func (svc *Service) KeepRoster() {
+	t := svc.o.Clock.NewTicker(tasks.Millis(max(svc.o.Config.Broker().FlushConsumerOffsetInterval, 1)))
+	defer t.Stop()
+	for {
+		select {
+		case <-svc.o.Tasks.Stopping():
+			return
+		case <-svc.o.Roster.Urgent():
+		case <-t.C():
+			svc.pruneRoster()
+		}
+		if svc.o.Self.IsSlave() {
+			svc.o.Roster.Confirm(true, svc.o.Cluster.OfferReaders)
+		} else {
+			svc.o.Roster.Confirm(false, svc.o.Cluster.ConfirmReaders)
+		}
 	}
-	svc.o.Roster.Settle(func(r insight.Reader) bool { return svc.isDeleted(r) || svc.commitsEverywhere(r) }, isSlave)
-	svc.o.Roster.Save()
+}
+
+func (svc *Service) pruneRoster() {
+	if svc.o.Self.CheckTables() != nil {
+		return
+	}
+	isSlave := svc.o.Self.IsSlave()
+	obsolete := func(r insight.Reader) bool { return svc.o.Topics.Get(r.Topic) == nil || svc.commitsEverywhere(r) }
+	svc.o.Roster.Prune(obsolete, isSlave)
+	if !isSlave && svc.o.Roster.Inherited() && svc.o.Stale.Accounted() {
+		svc.o.Stale.Account(svc.o.Store.UnsortedTopics())
+		svc.o.Stale.Save()
+		svc.o.Roster.EndInherited()
+	}
 }

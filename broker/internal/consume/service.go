@@ -77,11 +77,9 @@ type Options struct {
 	// Route asks the name servers.
 	Route   func(topic string) (*body.TopicRouteData, error)
 	Cluster Replica
-	// Crashed says that the last run may not have saved its newest readers.
-	Crashed bool
 }
 
-// Replica is what a pull on a slave needs from replication.
+// Replica is what pulls need from replication.
 type Replica interface {
 	// Linked reports whether the slave is connected to its master.
 	Linked() bool
@@ -91,13 +89,21 @@ type Replica interface {
 	AdoptTopic(name string)
 	// PushModes has a master's slaves copy the request modes.
 	PushModes()
+	// ConfirmReaders on a master, and OfferReaders on a slave, wait until the replica group has the roster's new entries.
+	ConfirmReaders() error
+	OfferReaders() error
+	// CopiesTables reports whether this is the slave of a master that writes no state records.
+	CopiesTables() bool
+	// LacksSlave reports whether a master expects a slave that is not connected.
+	LacksSlave() bool
+	// ElectedAt returns when this broker last took over from an earlier master, in ms.
+	ElectedAt() int64
 }
 
 // Service serves pull consumers.
 type Service struct {
 	sentBack sentBack
 	lastEnds clients.LastEnds
-	slaveAt  atomic.Int64 // when SaveRoster last ran on a slave with a log, in ms
 	o        Options
 	parked   *hold.PullRequestHoldService
 	coldHold coldHold

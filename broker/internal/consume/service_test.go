@@ -14,6 +14,7 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/latency"
+	"skylark/internal/shared/insight"
 	"skylark/internal/vfs"
 	"skylark/reactor"
 )
@@ -29,6 +30,7 @@ func newService(t *testing.T, e *servicetest.Env) *Service {
 	t.Cleanup(svc.Parked().Close)
 	_, err := e.Groups.Find("g")
 	require.NoError(t, err)
+	e.Roster.SaveEntry(e.Roster.Note(insight.Reader{Group: "g", Topic: "T"}, nil, false))
 	return svc
 }
 

@@ -40,6 +40,7 @@ func (svc *Service) DeleteGroup(name string, withOffsets bool) error {
 	}
 	svc.o.PassedOver.Forget(name)
 	svc.o.Roster.Forget(func(r insight.Reader) bool { return r.Group == name })
+	svc.o.Roster.Save()
 	svc.history.Forget(history.Key{Group: name})
 	svc.o.Filters.DeleteGroup(name)
 	svc.o.Locks.DeleteGroup(name)

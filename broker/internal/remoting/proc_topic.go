@@ -137,6 +137,8 @@ func (p *topicProcessor) readers(r *rpc.Request, h *insight.ReadersHeader) respo
 			all.List[i].Client = insight.OtherClients
 		}
 	}
+	shown := slices.DeleteFunc(all.Doubtful, func(group string) bool { return caller.Group(group, reqtable.Get) != nil })
+	all.Doubtful, all.Gap = shown, all.Gap || len(shown) < len(all.Doubtful)
 	return standardJSON(all, nil)
 }
 

@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"skylark/codec"
 	"skylark/internal/cowtable"
@@ -24,36 +25,61 @@ const (
 	maxClientIDBytes  = 255
 )
 
-// maxEntries bounds the table. Beyond it, the table is Incomplete.
+// maxEntries bounds the table. Beyond it, the table has a gap.
 const maxEntries = 2 * maxClients
 
-// gap is the entry of an Incomplete table.
-var gap insight.Reader
+// These entries stand for no reader. They are saved and replicated like the others.
+var (
+	gap       = insight.Reader{}                    // see HasGap
+	inherited = insight.Reader{Client: "inherited"} // see Inherited
+)
 
-type entry struct {
-	// Local marks a reader that a slave has seen, and that the master's state records do not have.
-	Local bool `json:"local,omitempty"`
+// Entry is the state of a reader on the list.
+type Entry struct {
+	// confirmed says that the replica group has the entry. Until then, no state record takes it from this replica.
+	confirmed atomic.Bool
+	// shared says that the entry belongs in the state records.
+	shared atomic.Bool
+	// saved says that SaveEntry has returned.
+	saved atomic.Bool
+	// lasting says that the entry has no client id, and a sender that no heartbeat will name.
+	lasting atomic.Bool
+	// senders counts the connections that have pulled without a client id and are not named yet. Table.mu guards it.
+	senders int
 }
 
-// Table is the list, as a tablelog.Shared. Only Open and Save wait.
+// Table is the list, as a tablelog.Shared.
 type Table struct {
-	file     persist.JSONTable[entry]
-	log      *slog.Logger
-	unshared tablelog.Dirty[insight.Reader]
+	file      persist.JSONTable[stored]
+	log       *slog.Logger
+	unshared  tablelog.Dirty[insight.Reader]
+	urgent    chan struct{} // somebody waits
+	added     atomic.Int32
+	signature signature
+	// naming keeps a copy of the table from missing a reader while Name moves it. No event loop takes it.
+	naming sync.RWMutex
 
 	mu      sync.Mutex                             // of changes
-	clients cowtable.Nested[cowtable.Table[entry]] // by group, topic and client id
+	clients cowtable.Nested[cowtable.Table[Entry]] // by group, topic and client id
 	count   int
+	waiters []func()
 }
 
-func (t *Table) get(r insight.Reader) *entry { return t.clients.Get(r.Group, r.Topic).Get(r.Client) }
+func (t *Table) get(r insight.Reader) *Entry { return t.clients.Get(r.Group, r.Topic).Get(r.Client) }
+
+func clone(r insight.Reader) insight.Reader {
+	return insight.Reader{Group: strings.Clone(r.Group), Topic: strings.Clone(r.Topic), Client: strings.Clone(r.Client)}
+}
 
 // set takes nil to remove a reader. The caller holds mu.
-func (t *Table) set(r insight.Reader, e *entry) {
-	r = insight.Reader{Group: strings.Clone(r.Group), Topic: strings.Clone(r.Topic), Client: strings.Clone(r.Client)}
-	old, clients := t.get(r), t.clients.Get(r.Group, r.Topic)
+func (t *Table) set(r insight.Reader, e *Entry) {
+	r = clone(r)
+	if old := t.get(r); old != nil {
+		t.share(r, old, false)
+	}
+	clients := t.clients.Get(r.Group, r.Topic)
 	if clients == nil {
-		clients = new(cowtable.Table[entry])
+		clients = new(cowtable.Table[Entry])
 	}
 	t.count -= clients.Len()
 	clients.Set(r.Client, e)
@@ -62,62 +88,77 @@ func (t *Table) set(r insight.Reader, e *entry) {
 	}
 	t.clients.Set(r.Group, r.Topic, clients)
 	t.file.MarkChanged()
-	if old.shared() != e.shared() {
-		t.unshared.Add(r)
+}
+
+// share is called with mu.
+func (t *Table) share(r insight.Reader, e *Entry, shared bool) {
+	if e.shared.Swap(shared) != shared {
+		t.unshared.Add(clone(r))
 	}
 }
 
-func (e *entry) shared() bool { return e != nil && !e.Local }
-
-// Note adds a reader. For one that is on the list, it takes no lock.
-func (t *Table) Note(r insight.Reader, onSlave bool) {
-	if t.get(r) != nil || codec.IsRetryTopic(r.Topic) || codec.IsLMQ(r.Topic) || codec.IsLMQ(r.Group) ||
-		insight.IsOwnGroup(r.Group) {
-		return
+// Note adds a reader. from, which may be nil, is its connection. The entry is nil if such readers are not listed.
+// Note does not wait, and takes no lock when it is repeated.
+func (t *Table) Note(r insight.Reader, from *Sender, onSlave bool) *Entry {
+	if e := t.get(r); e != nil && (r.Client != "" || from.countsIn(r, e)) {
+		return e
+	} else if codec.IsRetryTopic(r.Topic) || codec.IsLMQ(r.Topic) || codec.IsLMQ(r.Group) || insight.IsOwnGroup(r.Group) {
+		return nil
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.get(r) != nil {
-		return
-	}
+	return t.add(r, from, onSlave)
+}
+
+// add is called with mu.
+func (t *Table) add(r insight.Reader, from *Sender, onSlave bool) *Entry {
 	clients := t.clients.Get(r.Group, r.Topic)
-	if r.Client != "" && (t.count >= maxClients || len(r.Client) > maxClientIDBytes ||
+	if t.get(r) == nil && r.Client != "" && r != inherited && (t.count >= maxClients || len(r.Client) > maxClientIDBytes ||
 		clients != nil && clients.Len() >= maxClientsOfTopic) {
 		r.Client = insight.OtherClients
 	}
 	if t.get(r) == nil && t.count >= maxEntries {
 		r = gap
 	}
-	if t.get(r) == nil {
-		t.set(r, &entry{Local: onSlave})
+	e := t.get(r)
+	if e == nil {
+		e = new(Entry)
+		t.set(r, e)
+		t.share(r, e, !onSlave)
+		t.added.Add(1)
 	}
+	if r.Client == "" {
+		from.countIn(r, e)
+	}
+	return e
 }
 
-// Claim takes a broadcasting client that names no topics for a reader of those that its group has pulled without a client
-// id. It pulls before its first heartbeat.
-func (t *Table) Claim(group, clientID string, onSlave bool) {
-	for topic, clients := range t.clients.Rows.Get(group).All() {
-		if clients.Get("") != nil {
-			t.Note(insight.Reader{Group: group, Topic: topic, Client: clientID}, onSlave)
-		}
-	}
+// HasNamed reports whether a group has a broadcasting client in a topic. It does not wait.
+func (t *Table) HasNamed(group, topic string) bool {
+	clients := t.clients.Get(group, topic)
+	return clients != nil && (clients.Len() > 1 || clients.Get("") == nil)
 }
 
-// Incomplete reports whether the table has been full, or its files were damaged.
-func (t *Table) Incomplete() bool { return t.get(gap) != nil }
+// Added returns how many entries have been noted since the last Prune.
+func (t *Table) Added() int32 { return t.added.Load() }
+
+// HasGap reports whether the table has been full, or its files were damaged.
+func (t *Table) HasGap() bool { return t.get(gap) != nil }
 
 // List returns the readers of a topic, or with "" those of all topics.
 func (t *Table) List(topic string) (list []insight.Reader) {
+	t.naming.RLock()
+	defer t.naming.RUnlock()
 	for r := range t.all() {
-		if r != gap && (topic == "" || r.Topic == topic) {
+		if r.Group != "" && (topic == "" || r.Topic == topic) {
 			list = append(list, r)
 		}
 	}
 	return list
 }
 
-func (t *Table) all() iter.Seq2[insight.Reader, *entry] {
-	return func(yield func(insight.Reader, *entry) bool) {
+func (t *Table) all() iter.Seq2[insight.Reader, *Entry] {
+	return func(yield func(insight.Reader, *Entry) bool) {
 		for group, topics := range t.clients.Rows.All() {
 			for topic, clients := range topics.All() {
 				for id, e := range clients.All() {
@@ -130,31 +171,24 @@ func (t *Table) all() iter.Seq2[insight.Reader, *entry] {
 	}
 }
 
-// replace does nothing if the entry has changed meanwhile.
-func (t *Table) replace(r insight.Reader, old, e *entry) {
+// remove does nothing if the entry has been replaced meanwhile.
+func (t *Table) remove(r insight.Reader, e *Entry) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.get(r) == old {
-		t.set(r, e)
+	if t.get(r) == e {
+		t.set(r, nil)
 	}
 }
 
 // Forget removes the obsolete readers.
-func (t *Table) Forget(obsolete func(insight.Reader) bool) {
-	for r, e := range t.all() {
-		if r != gap && obsolete(r) {
-			t.replace(r, e, nil)
-		}
-	}
-}
+func (t *Table) Forget(obsolete func(insight.Reader) bool) { t.Prune(obsolete, false) }
 
-// Settle removes the obsolete local readers, which no master does. A master shares the others.
-func (t *Table) Settle(obsolete func(insight.Reader) bool, onSlave bool) {
+// Prune is Forget, except that a slave leaves the entries of the state records to its master.
+func (t *Table) Prune(obsolete func(insight.Reader) bool, onSlave bool) {
+	t.added.Store(0)
 	for r, e := range t.all() {
-		if e.Local && r != gap && obsolete(r) {
-			t.replace(r, e, nil)
-		} else if e.Local && !onSlave {
-			t.replace(r, e, &entry{})
+		if r.Group != "" && (!onSlave || !e.shared.Load()) && obsolete(r) {
+			t.remove(r, e)
 		}
 	}
 }

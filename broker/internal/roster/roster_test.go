@@ -1,6 +1,7 @@
 package roster
 
 import (
+	"io"
 	"log/slog"
 	"strconv"
 	"strings"
@@ -18,6 +19,10 @@ func open(fsys vfs.FS) *Table {
 	return t
 }
 
+func replicated() error { return nil }
+
+func anyTopic(string) bool { return true }
+
 func reader(topic, client string) insight.Reader {
 	return insight.Reader{Group: "g", Topic: topic, Client: client}
 }
@@ -27,19 +32,20 @@ func TestSlaveKeepsItsOwnReadersAndSharesThemAsMaster(t *testing.T) {
 	master, slave := open(vfs.NewMem()), open(disk)
 	both, own := reader("T", "both"), reader("T", "own")
 	for _, r := range []insight.Reader{both, own, reader("Deleted", "own")} {
-		slave.Note(r, true)
+		slave.Note(r, nil, true)
 	}
 	require.Empty(t, slave.Changes())
-	master.Note(both, false)
+	master.Note(both, nil, false)
 	require.NoError(t, slave.Apply(master.Changes()))
 	deleted := func(r insight.Reader) bool { return r.Topic == "Deleted" }
-	slave.Settle(deleted, true)
+	slave.Prune(deleted, true)
 	slave.Save()
 
 	slave = open(disk)
 	require.Equal(t, master.Snapshot(), slave.Snapshot())
 	require.ElementsMatch(t, []insight.Reader{both, own}, slave.List(""))
-	slave.Settle(deleted, false)
+	slave.Confirm(false, replicated)
+	master.Confirm(false, replicated)
 	require.NoError(t, master.Apply(slave.Changes()))
 	require.ElementsMatch(t, []insight.Reader{both, own}, master.List("T"))
 	slave.Forget(func(insight.Reader) bool { return true })
@@ -50,33 +56,34 @@ func TestSlaveKeepsItsOwnReadersAndSharesThemAsMaster(t *testing.T) {
 
 func TestFullTableSaysThatThereAreMoreReaders(t *testing.T) {
 	table := open(vfs.NewMem())
-	table.Note(reader("Long", strings.Repeat("x", maxClientIDBytes+1)), false)
+	table.Note(reader("Long", strings.Repeat("x", maxClientIDBytes+1)), nil, false)
 	require.Equal(t, []insight.Reader{reader("Long", insight.OtherClients)}, table.List("Long"))
 	for i := range maxClientsOfTopic + 10 {
-		table.Note(reader("T", strconv.Itoa(i)), false)
+		table.Note(reader("T", strconv.Itoa(i)), nil, false)
 	}
 	require.Len(t, table.List("T"), maxClientsOfTopic+1)
 	require.Contains(t, table.List("T"), reader("T", insight.OtherClients))
-	require.False(t, table.Incomplete())
+	require.False(t, table.HasGap())
 	for i := range maxEntries {
-		table.Note(reader(strconv.Itoa(i), "c"), false)
+		table.Note(reader(strconv.Itoa(i), "c"), nil, false)
 	}
 	require.Equal(t, insight.OtherClients, table.List(strconv.Itoa(maxClients))[0].Client)
 	require.Len(t, table.List(""), maxEntries)
-	require.True(t, table.Incomplete())
+	require.True(t, table.HasGap())
 }
 
 func TestDamageIsRepairedFromTheBackupOrReported(t *testing.T) {
 	for _, damage := range []string{"", `{"x":{}}`, `{"\"T`} {
 		disk := vfs.NewMem()
 		table := open(disk)
-		table.Note(reader("T", "c"), false)
+		table.Note(reader("T", "c"), nil, false)
+		table.Confirm(false, replicated)
 		table.Save()
 		require.NoError(t, vfs.WriteFileAtomic(disk, "/readers.json", []byte(damage), false))
 		require.Equal(t, table.Snapshot(), open(disk).Snapshot())
 		require.NoError(t, vfs.WriteFileAtomic(disk, "/readers.json.bak", []byte(damage), false))
 		open(disk).Save()
-		require.True(t, open(disk).Incomplete())
+		require.True(t, open(disk).HasGap())
 	}
 }
 
@@ -87,9 +94,54 @@ func FuzzClientIDsSurviveARestart(f *testing.F) {
 	f.Fuzz(func(t *testing.T, id string) {
 		disk := vfs.NewMem()
 		table := open(disk)
-		table.Note(reader("T", id), false)
+		table.Note(reader("T", id), nil, false)
 		table.Save()
 		require.Len(t, table.List("T"), 1)
 		require.Equal(t, table.List("T"), open(disk).List("T"))
+		master := open(vfs.NewMem())
+		require.NoError(t, master.Adopt(open(disk).Offer(), anyTopic))
+		require.Equal(t, table.List("T"), master.List("T"))
 	})
+}
+
+func TestFormerMasterOffersTheEntriesThatWereNotConfirmed(t *testing.T) {
+	former, next := open(vfs.NewMem()), open(vfs.NewMem())
+	former.Note(reader("T", "deleted since"), nil, false)
+	former.Confirm(false, replicated)
+	unconfirmed := []insight.Reader{reader("T", "a"), reader("T", "b")}
+	for _, r := range unconfirmed {
+		former.Note(r, nil, false)
+	}
+	former.Confirm(false, func() error { return io.EOF })
+	require.NoError(t, former.Apply(former.Snapshot().Diff(next.Snapshot())))
+	require.NoError(t, next.Adopt(former.Offer(), anyTopic))
+	require.ElementsMatch(t, unconfirmed, next.List(""))
+	require.NoError(t, former.Apply(next.Changes()))
+	require.Empty(t, former.Offer())
+	require.ErrorContains(t, next.Adopt("x", anyTopic), `the key "x"`)
+}
+
+func TestConnectionWithTooManyUnnamedPullsLeavesThemUnnamed(t *testing.T) {
+	table, from := open(vfs.NewMem()), new(Sender)
+	for i := range maxUnnamed + 1 {
+		table.Note(reader(strconv.Itoa(i), ""), from, false)
+	}
+	table.Name(from, "g", "c", false)
+	last := strconv.Itoa(maxUnnamed)
+	require.Equal(t, []insight.Reader{reader("0", "c")}, table.List("0"))
+	require.Equal(t, []insight.Reader{reader(last, "")}, table.List(last))
+}
+
+func TestStoreIsUnsignedWhileTheListCannotBeSaved(t *testing.T) {
+	disk := vfs.NewMem()
+	require.NoError(t, vfs.WriteFileAtomic(disk, "/lock", []byte(unsigned), false))
+	table := open(disk)
+	table.TakeOver("/", false)
+	require.False(t, RanWithout(disk, "/"))
+	require.NoError(t, vfs.MkdirAllSync(disk, "/readers.json"))
+	table.SaveEntry(table.Note(reader("T", "c"), nil, false))
+	require.True(t, RanWithout(disk, "/"))
+	require.NoError(t, disk.Remove("/readers.json"))
+	table.Save()
+	require.False(t, RanWithout(disk, "/"))
 }

@@ -17,16 +17,24 @@ const keyFormat = "%q %q %q"
 
 func keyOf(r insight.Reader) string { return fmt.Sprintf(keyFormat, r.Topic, r.Group, r.Client) }
 
-func (e *entry) encode() []byte {
-	if e.Local {
-		return []byte(`{"local":true}`)
+func parseKey(key string) (r insight.Reader, _ error) {
+	if _, err := fmt.Sscanf(key, keyFormat, &r.Topic, &r.Group, &r.Client); err != nil {
+		return r, fmt.Errorf("roster: the key %q: %w", key, err)
 	}
-	return []byte("{}")
+	return r, nil
 }
 
-// Open reads the table's file, or else its backup. If both are damaged, the table is Incomplete.
+// stored is the value of a key.
+type stored struct {
+	// Local marks an entry that is not confirmed.
+	Local bool `json:"local"`
+}
+
+const sharedValue, localValue = `{}`, `{"local":true}`
+
+// Open reads the table's file, or else its backup. If both are damaged, the table has a gap.
 func Open(fsys vfs.FS, configDir string, log *slog.Logger) *Table {
-	t := &Table{log: log}
+	t := &Table{log: log, urgent: make(chan struct{}, 1)}
 	t.file.Init(fsys, path.Join(configDir, "readers.json"))
 	damaged := false
 	for _, part := range []string{persist.Main, persist.Backup} {
@@ -43,34 +51,60 @@ func Open(fsys vfs.FS, configDir string, log *slog.Logger) *Table {
 		}
 	}
 	if damaged {
-		t.set(gap, &entry{})
+		t.Note(gap, nil, true)
 	}
 	return t
 }
 
-func (t *Table) setKey(key string, e *entry) error {
-	var r insight.Reader
-	if _, err := fmt.Sscanf(key, keyFormat, &r.Topic, &r.Group, &r.Client); err != nil {
-		return fmt.Errorf("roster: the key %q: %w", key, err)
+// setKey takes an entry of the file or the state records, or with nil its removal from those.
+func (t *Table) setKey(key string, value *stored) error {
+	r, err := parseKey(key)
+	if err != nil {
+		return err
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.set(r, e)
+	e := t.get(r)
+	if value == nil && (e == nil || e.Confirmed() && e.senders == 0) {
+		t.set(r, nil)
+		return nil
+	} else if e == nil {
+		e = new(Entry)
+		t.set(r, e)
+	}
+	confirmed := value != nil && !value.Local
+	if value != nil || e.Confirmed() { // the senders of other brokers and runs come and go with the record
+		e.lasting.Store(value != nil)
+	}
+	e.confirmed.Store(confirmed)
+	t.share(r, e, confirmed)
+	t.file.MarkChanged()
 	return nil
 }
 
-// Save writes the table if it has changed. After a failure the next call tries again.
+// Save writes the table if it has changed. After a failure the next call tries again, and the store is unsigned until then.
 func (t *Table) Save() {
-	if err := t.file.Save(func() map[string][]byte { return t.entries(true) }, persist.Main, persist.Backup); err != nil {
+	t.signature.mu.Lock()
+	defer t.signature.mu.Unlock()
+	word := signed
+	err := t.file.Save(func() map[string][]byte { return t.entries(true) }, persist.Main, persist.Backup)
+	if err != nil {
+		word = unsigned
+	}
+	if err = errors.Join(err, t.signature.write(t.file.FS, word)); err != nil {
 		t.log.Error("the list of readers is not written", "error", err)
 	}
 }
 
-func (t *Table) entries(withLocal bool) tablelog.Entries {
+func (t *Table) entries(forFile bool) tablelog.Entries {
+	t.naming.RLock()
+	defer t.naming.RUnlock()
 	all := tablelog.Entries{}
 	for r, e := range t.all() {
-		if withLocal || e.shared() {
-			all[keyOf(r)] = e.encode()
+		if forFile && !e.Confirmed() {
+			all[keyOf(r)] = []byte(localValue)
+		} else if e.shared.Load() {
+			all[keyOf(r)] = []byte(sharedValue)
 		}
 	}
 	return all
@@ -81,11 +115,13 @@ func (t *Table) Watch(changed func()) { t.unshared.Watch(changed) }
 
 // Changes implements tablelog.Shared.
 func (t *Table) Changes() tablelog.Entries {
+	t.naming.RLock()
+	defer t.naming.RUnlock()
 	changes := tablelog.Entries{}
 	for r := range t.unshared.Take() {
 		changes[keyOf(r)] = nil
-		if e := t.get(r); e.shared() {
-			changes[keyOf(r)] = e.encode()
+		if e := t.get(r); e != nil && e.shared.Load() {
+			changes[keyOf(r)] = []byte(sharedValue)
 		}
 	}
 	return changes
@@ -97,9 +133,9 @@ func (t *Table) Snapshot() tablelog.Entries { return t.entries(false) }
 // Apply implements tablelog.Shared.
 func (t *Table) Apply(changes tablelog.Entries) (err error) {
 	for key, value := range changes {
-		var e *entry
+		var e *stored
 		if value != nil {
-			e = &entry{}
+			e = &stored{}
 		}
 		err = errors.Join(err, t.setKey(key, e))
 	}

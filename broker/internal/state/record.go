@@ -41,7 +41,7 @@ const (
 )
 
 // durableTables are those whose files are synced at each change. A start derives them from the log, so that is flushed too.
-const durableTables tableSet = 1<<Locks - 1 | 1<<Mirrors | 1<<Retirement | 1<<StaleOffsets
+const durableTables tableSet = 1<<Locks - 1 | 1<<Mirrors | 1<<Retirement | 1<<StaleOffsets | 1<<Readers
 
 // tableSet has a bit for each TableID.
 type tableSet uint32

@@ -20,6 +20,7 @@ func TestParkedPullAllocatesNothing(t *testing.T) {
 	b := StartBroker(t, "mappedFileSizeCommitLog=16777216\nmessageIndexEnable=false\n")
 	b.CreateTopic("T", 1, 6)
 	b.CreateGroup("g", nil)
+	b.Do(PullRequest("g", "T", 0, 0, 0)) // the first waits for the list of readers
 	const runs, warm = 300, 20
 	pulls := NewLoop(t, b, Repeat(runs+warm+1, func(i int) *codec.Command {
 		return PullRequest("g", "T", 0, codec.QueueOffset(i), time.Minute)

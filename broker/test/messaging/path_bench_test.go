@@ -84,6 +84,7 @@ func BenchmarkParkAndWake(b *testing.B) {
 	br.CreateTopic("T", 1, 6)
 	data := bytes.Repeat([]byte("x"), 1024)
 	br.CreateGroup("g", nil)
+	br.Do(PullRequest("g", "T", 0, 0, 0)) // the first waits for the list of readers
 	send := NewLoop(b, br, SendRequest("T", 0, BenchProps, data))
 	pulls := NewLoop(b, br, Repeat(b.N, func(i int) *codec.Command {
 		return PullRequest("g", "T", 0, codec.QueueOffset(i), time.Minute)

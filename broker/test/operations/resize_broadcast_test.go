@@ -256,7 +256,7 @@ func TestNoQueueIsTakenFromAConsumerThatPicksItsOwn(t *testing.T) {
 	check("never commits, and is done", "", func(f *fleet) { pullOne(f.picker(body.Clustering, nil), "T", 3) })
 	check("may have lost the last answer", ": 1)", func(f *fleet) { pullOne(f.picker(body.Clustering, nil), "T", 2) })
 	check("is still in another queue", ": 3)", func(f *fleet) { f.a.Do(PullRequest("all", "T", 0, 0, 0)) })
-	check("beside a known member", two, func(f *fleet) { assign(0, 0)(f); pullOne(f.a.Dial(), "T", 1) })
+	check("beside a known member", ": 3); all/others", func(f *fleet) { assign(0, 0)(f); pullOne(f.a.Dial(), "T", 1) })
 	check("subscribes only to another topic", two, func(f *fleet) {
 		p, data := f.a.Dial(), Consumer(f, "all", 1, "U *")
 		data.ConsumeType = body.ConsumeActively
@@ -355,11 +355,11 @@ func TestResetFreesTheQueuesOfATopicThatAGroupHasDropped(t *testing.T) {
 }
 
 func TestShrinkGivesBroadcastersTimeToReturnAfterARestart(t *testing.T) {
-	returnsDuringShrink(t, func(f *fleet, _ *Peer) { f.a = f.a.Restart() })
+	returnsDuringShrink(t, "", func(f *fleet, _ *Peer) { f.a = f.a.Restart() })
 }
 
 func TestShrinkGivesBroadcastersTimeToReturnAfterAnUpgrade(t *testing.T) {
-	returnsDuringShrink(t, func(f *fleet, _ *Peer) {
+	returnsDuringShrink(t, " abandon=all/others", func(f *fleet, _ *Peer) {
 		f.a.HangUpAndStop()
 		for _, name := range []string{"readers.json", "readers.json.bak", "staleOffsets.json", "staleOffsets.json.bak"} {
 			require.NoError(f, f.a.Options.FS.Remove("/data/config/"+name))
@@ -375,21 +375,21 @@ func TestShrinkGivesBroadcastersTimeToReturnAfterAnUpgrade(t *testing.T) {
 }
 
 func TestShrinkGivesABroadcasterTimeToReconnect(t *testing.T) {
-	returnsDuringShrink(t, func(f *fleet, c *Peer) {
+	returnsDuringShrink(t, "", func(f *fleet, c *Peer) {
 		Elapse(time.Minute)
 		f.broadcaster("stayer", body.ConsumePassively).offset.Store(3)
 		c.Conn.Close()
 	})
 }
 
-func returnsDuringShrink(t *testing.T, disconnect func(*fleet, *Peer)) {
+func returnsDuringShrink(t *testing.T, args string, disconnect func(*fleet, *Peer)) {
 	threeMessages(t, func(f *fleet) {
 		first := f.broadcaster("c", body.ConsumePassively).Peer
 		pullOne(first, "T", 0)
 		Elapse(time.Second)
 		disconnect(f, first)
 		Elapse(time.Second)
-		p, err := f.plan("topic update", shrinkToOne)
+		p, err := f.plan("topic update", shrinkToOne+args)
 		require.NoError(f, err)
 		done := make(chan error, 1)
 		go func() { done <- p.Run(f.Context(), nil) }()
@@ -397,6 +397,6 @@ func returnsDuringShrink(t *testing.T, disconnect func(*fleet, *Peer)) {
 		c := f.broadcaster("c", body.ConsumePassively)
 		require.ErrorContains(f, <-done, "(all: 3)")
 		c.offset.Store(3)
-		f.must("topic update", shrinkToOne)
+		f.must("topic update", shrinkToOne+args)
 	})
 }

@@ -10,6 +10,13 @@ type Readers struct {
 	List []Reader `json:"list"`
 	// Incomplete says that a topic was read where no list was kept, for example before an upgrade.
 	Incomplete bool `json:"incomplete,omitempty"`
+	// LacksSlave says that a replica, which may know other readers, is not connected.
+	LacksSlave bool `json:"lacksSlave,omitempty"`
+	// Doubtful are the groups that may have unlisted clients for one of these reasons. They are known to broadcast, or have a
+	// retry topic and no offsets: a group's first heartbeat makes that topic, in RocketMQ too.
+	Doubtful []string `json:"doubtful,omitempty"`
+	// Gap says that readers may be missing whose groups the broker cannot name, or may not show.
+	Gap bool `json:"gap,omitempty"`
 	// Starting says that running consumers may be missing until their next heartbeat.
 	Starting bool `json:"starting,omitempty"`
 }

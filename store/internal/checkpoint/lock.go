@@ -20,6 +20,8 @@ const (
 	// lockContent is what we write into it. Java writes "lock" at every start and never reads it.
 	lockContent     = "LOCK"
 	JavaLockContent = "lock"
+	// brokerLockContent is the broker's own signature, by which it knows that no other release has run since.
+	brokerLockContent = "Lock"
 )
 
 // DirectoryLocks keep other brokers out of a store. The file `lock` has a record lock on byte 0, as with Java. The log may
@@ -69,6 +71,9 @@ func (l *DirectoryLocks) take(o *base.Settings, create bool) error {
 
 // Sign notes in `lock` that Skylark's checkpoints are true of the store. If Java's word is there, that must be durable.
 func (l *DirectoryLocks) Sign(o *base.Settings, durably bool) error {
+	if word, _ := vfs.ReadFile(o.FS, path.Join(o.RootDir, LockFileName)); string(word) == brokerLockContent {
+		return nil
+	}
 	f, err := o.FS.OpenReadWrite(path.Join(o.RootDir, LockFileName))
 	if err != nil {
 		return fmt.Errorf("store: %w", err)
