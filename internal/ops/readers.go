@@ -26,7 +26,10 @@ func (all broadcastGroups) listReaders(ctx context.Context, l *look, topic strin
 	}
 	for _, b := range l.slaves {
 		theirs, err := decodeInsight[insight.Readers](l.Call(ctx, b, req))
-		if err != nil && !insight.IsUnsupported(err) {
+		if insight.IsUnsupported(err) {
+			theirs, err = l.guessReaders(ctx, topic)
+		}
+		if err != nil {
 			return own, err
 		}
 		own.List, own.Gap = append(own.List, theirs.List...), own.Gap || theirs.Gap

@@ -24,7 +24,7 @@ func (node *Node) ConfirmReaders() error {
 
 // OfferReaders gives the master the readers that only this slave has, and waits until they come back in state records.
 func (node *Node) OfferReaders() error {
-	if !node.Linked() || !node.link.is(loggingMaster) {
+	if !node.Linked() || !node.link.is(loggingMaster) || !node.SharesReaders() {
 		return errNotShared
 	}
 	ctx := node.o.Registrar.Context()
@@ -39,8 +39,10 @@ func (node *Node) OfferReaders() error {
 	return err
 }
 
-// CopiesTables reports whether this is the slave of a master that writes no state records. It does not wait.
-func (node *Node) CopiesTables() bool { return node.o.Self.IsSlave() && node.link.is(polledMaster) }
+// SharesReaders is false on the slave of RocketMQ or of an earlier release. It does not wait.
+func (node *Node) SharesReaders() bool {
+	return !node.o.Self.IsSlave() || !node.link.ignoresReaders.Load()
+}
 
 // ElectedAt returns when this broker last took over from an earlier master, in ms.
 func (node *Node) ElectedAt() int64 { return node.electedAt.Load() }

@@ -53,6 +53,8 @@ type FollowStateResponse struct {
 	LogEnd store.PhyOffset `ext:"logEnd"`
 	// Blank means that the master knows nothing of the state that the slave has. It may have lost its disk.
 	Blank bool `ext:"blank"`
+	// KeepsReaders means that the master takes FollowStateHeader.Readers.
+	KeepsReaders bool `ext:"keepsReaders"`
 }
 
 // masterKind is how a slave gets its master's tables.
@@ -67,6 +69,8 @@ const (
 // stateLink is what a slave has learned of its master.
 type stateLink struct {
 	kind atomic.Int32
+	// ignoresReaders says that the last master that answered keeps no roster.
+	ignoresReaders atomic.Bool
 	// conn is the one on which the master knows this slave.
 	conn atomic.Pointer[client.Conn]
 	// anticipating keeps a late answer from overtaking a change of master.
@@ -137,6 +141,7 @@ func (node *Node) askToFollow(ctx context.Context, offered bool, readers string)
 	answer, err := c.Do(ctx, addr, req)
 	if node.isOlderMember(ctx, addr, err) {
 		node.link.kind.Store(int32(polledMaster))
+		node.link.ignoresReaders.Store(true)
 		return h, errors.Join(node.o.State.Leave(), node.anticipate(addr, nil))
 	}
 	if err == nil {
@@ -148,6 +153,7 @@ func (node *Node) askToFollow(ctx context.Context, offered bool, readers string)
 	node.o.State.Join()
 	node.link.kind.Store(int32(loggingMaster))
 	node.link.conn.Store(conn)
+	node.link.ignoresReaders.Store(!h.KeepsReaders)
 	node.room.toldFull.Store(full)
 	return h, nil
 }

@@ -40,7 +40,10 @@ func (q *Pull) limitCold() (outcome pullOutcome, done bool) {
 		return pullAnswered, true
 	}
 	if !q.afterCold && !q.Oneway {
-		if svc.coldHold.add(q) {
+		q.noteReader() // it is not noted when it wakes
+		if outcome, done = q.awaitEntry(); done {
+			return outcome, true
+		} else if svc.coldHold.add(q) {
 			return pullParked, true
 		}
 		q.refuse(codec.RespSystemBusy, coldRemark, 0)

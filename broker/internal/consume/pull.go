@@ -43,8 +43,8 @@ type Origin struct {
 	asked logicalPosition
 	// hasReport says that the client has answered a question since it sent the pull, or has failed to.
 	hasReport bool
-	// awaitedEntry says that it has waited for its entry on the roster.
-	awaitedEntry bool
+	// awaited is the entry on the roster that it has waited for.
+	awaited *roster.Entry
 }
 
 // Result is the outcome of a pull. It is valid only during Respond.
@@ -173,10 +173,6 @@ func (q *Pull) serve() pullOutcome {
 	}
 	svc, h := q.svc, &q.Header
 	if svc.o.Cold.Enabled() {
-		q.noteReader() // a pull that limitCold holds is not noted when it wakes
-		if outcome, done := q.awaitEntry(); done {
-			return outcome
-		}
 		if outcome, done := q.limitCold(); done {
 			return outcome
 		}

@@ -43,17 +43,18 @@ func (q *Pull) awaitEntry() (outcome pullOutcome, done bool) {
 		return outcome, false
 	}
 	members := svc.o.Consumers.Get(q.group.Name)
-	broadcasts := members != nil && members.Broadcasting() || svc.o.Roster.HasNamed(q.group.Name, q.topic.Name)
+	broadcasts := members != nil && members.Broadcasting() ||
+		members == nil && svc.o.Roster.HasNamed(q.group.Name, q.topic.Name)
 	if !broadcasts && !q.isLite() && (members != nil && members.Pushes() || members == nil && svc.o.Roster.Added() > maxBurst) {
 		return outcome, false
 	}
 	required := broadcasts && q.cfg.Broker.EnableControllerMode && svc.o.Store.MaxPhyOffset() > 0 &&
-		!svc.o.Cluster.CopiesTables()
+		svc.o.Cluster.SharesReaders()
 	switch {
 	case !required && e.Saved():
 		return outcome, false
-	case !q.awaitedEntry && q.postpone(func(w *heldPull) bool {
-		w.awaitedEntry = true
+	case q.awaited != e && q.postpone(func(w *heldPull) bool {
+		w.awaited = e
 		return svc.o.Roster.Await(e, required, svc.o.Clock, w.Wake)
 	}):
 		return pullParked, true

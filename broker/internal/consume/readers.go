@@ -23,7 +23,7 @@ func (svc *Service) ListReaders(topic string) insight.Readers {
 		}
 	}
 	all.LacksSlave = isMaster && svc.o.Cluster.LacksSlave()
-	// Only with fixed roles does a slave serve a broadcaster of which its master has not heard.
+	// Under controllers, no replica serves an unconfirmed member of a group that is known to broadcast.
 	if unheard := all.LacksSlave && !svc.o.Config.Broker().EnableControllerMode; unheard || all.Incomplete {
 		all.Doubtful = svc.doubtfulGroups(topic, func(name string) bool { return unheard || unrecorded(name) })
 	}

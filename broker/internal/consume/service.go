@@ -92,8 +92,8 @@ type Replica interface {
 	// ConfirmReaders on a master, and OfferReaders on a slave, wait until the replica group has the roster's new entries.
 	ConfirmReaders() error
 	OfferReaders() error
-	// CopiesTables reports whether this is the slave of a master that writes no state records.
-	CopiesTables() bool
+	// SharesReaders is false on the slave of a master that keeps no roster.
+	SharesReaders() bool
 	// LacksSlave reports whether a master expects a slave that is not connected.
 	LacksSlave() bool
 	// ElectedAt returns when this broker last took over from an earlier master, in ms.

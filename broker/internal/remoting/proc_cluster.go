@@ -52,6 +52,9 @@ func (p *clusterProcessor) readLog(_ *rpc.Request, h *cluster.ReadLogHeader) res
 
 func (p *clusterProcessor) followState(r *rpc.Request, h *cluster.FollowStateHeader) response {
 	answer, err := p.node.ServeFollowState(r.Conn(), h)
+	if err == nil {
+		answer.KeepsReaders = true
+	}
 	return response{header: answer, body: p.node.Horizons()}.unless(err)
 }
 

@@ -145,3 +145,19 @@ func TestStoreIsUnsignedWhileTheListCannotBeSaved(t *testing.T) {
 	table.Save()
 	require.False(t, RanWithout(disk, "/"))
 }
+
+func TestUnnamedReaderOfASlaveOutlastsANamingButNoDeletion(t *testing.T) {
+	master, slave, from, unnamed := open(vfs.NewMem()), open(vfs.NewMem()), new(Sender), reader("T", "")
+	master.Note(unnamed, from, false)
+	require.NoError(t, slave.Apply(master.Changes()))
+	slave.Note(unnamed, new(Sender), true)
+	master.Name(from, "g", "c", false)
+	require.NoError(t, slave.Apply(master.Changes()))
+	require.Equal(t, keyOf(unnamed), slave.Offer())
+
+	require.NoError(t, master.Adopt(slave.Offer(), anyTopic))
+	require.NoError(t, slave.Apply(master.Changes()))
+	master.Forget(func(insight.Reader) bool { return true })
+	require.NoError(t, slave.Apply(master.Changes()))
+	require.Empty(t, slave.List(""))
+}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"path"
+	"strings"
 
 	"skylark/internal/persist"
 	"skylark/internal/shared/insight"
@@ -65,7 +66,8 @@ func (t *Table) setKey(key string, value *stored) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	e := t.get(r)
-	if value == nil && (e == nil || e.Confirmed() && e.senders == 0) {
+	// A master that has named its own senders knows nothing of this replica's.
+	if value == nil && (e == nil || e.Confirmed() && (e.senders == 0 || !t.HasNamed(r.Group, r.Topic))) {
 		t.set(r, nil)
 		return nil
 	} else if e == nil {
@@ -132,12 +134,16 @@ func (t *Table) Snapshot() tablelog.Entries { return t.entries(false) }
 
 // Apply implements tablelog.Shared.
 func (t *Table) Apply(changes tablelog.Entries) (err error) {
-	for key, value := range changes {
-		var e *stored
-		if value != nil {
-			e = &stored{}
+	for _, unnamed := range []bool{false, true} { // the removal of an unnamed entry depends on the others
+		for key, value := range changes {
+			var e *stored
+			if value != nil {
+				e = &stored{}
+			}
+			if strings.HasSuffix(key, ` ""`) == unnamed {
+				err = errors.Join(err, t.setKey(key, e))
+			}
 		}
-		err = errors.Join(err, t.setKey(key, e))
 	}
 	return err
 }

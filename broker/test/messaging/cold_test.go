@@ -28,7 +28,8 @@ func TestColdReads(t *testing.T) {
 	b.CreateGroup("g", nil)
 	b.MustSend("T", 0, "", "first")
 	b.WaitQueue("T", 0, 1)
-	b = b.Restart() // what was just written would be in memory
+	b.Pull("T", 0, 0) // a first pull leaves the loop in any case
+	b = b.Restart()   // what was just written would be in memory
 	cold.Store(true)
 	p := NewLoop(t, b, PullRequest("g", "T", 0, 0, 0))
 	require.Empty(t, p.Answers(t), "not on the loop")

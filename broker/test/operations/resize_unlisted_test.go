@@ -86,6 +86,10 @@ func TestDrainAsksAboutGroupsThatMayHaveBroadcastUnderAnotherBroker(t *testing.T
 		files["config/readers.json"] = "{}"
 		eachDrain(t, name, func(f *fleet, command, args string) {
 			f.a.CreateGroup("unused", nil)
+			f.a.Dial().Beat("visitor", Consumer(f, "elsewhere", 1, "U *"))
+			f.b.CreateGroup("elsewhere", nil)
+			f.b.CreateTopic("U", 1, 6)
+			f.b.Commit("elsewhere", "U", 0, 0)
 			f.a.Dial().Beat("committer", Consumer(f, "g", 1, "T *"))
 			f.broadcaster("away", body.ConsumePassively)
 			f.restartWith(files)
