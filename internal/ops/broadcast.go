@@ -27,6 +27,8 @@ type broadcastGroup struct {
 	recorded map[string]bool
 	// clusters says that the connected members do not broadcast, so the known broadcasters do not answer for them.
 	clusters bool
+	// commits says that a broker has offsets of the group. It is known once they are searched.
+	commits, searched bool
 	absences
 }
 

@@ -36,7 +36,7 @@ func (run *retiring) unreadByBroadcast(ctx context.Context, l *look, groups []in
 		}
 	})
 	var list remainders
-	run.awaited, run.mayGrow, run.doubt = nil, readers.Starting, l.doubtAbout(ctx, readers, run.Abandon)
+	run.awaited, run.mayGrow, run.doubt = nil, readers.Starting, run.broadcasts.doubtAbout(ctx, l, readers, run.Abandon)
 	for i, g := range groups {
 		if errs[i] != nil {
 			return nil, errs[i]

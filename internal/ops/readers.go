@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"skylark/codec"
@@ -17,9 +18,10 @@ import (
 // too, because they serve pulls while there is no master. It returns their joint answer.
 func (all broadcastGroups) listReaders(ctx context.Context, l *look, topic string, user *Session) (insight.Readers, error) {
 	req := Request(codec.ReqListReaders, &insight.ReadersHeader{Topic: topic})
+	guess := sync.OnceValues(func() (insight.Readers, error) { return l.guessReaders(ctx, topic) })
 	own, err := decodeInsight[insight.Readers](l.Call(ctx, l.master, req))
 	if insight.IsUnsupported(err) {
-		own, err = l.guessReaders(ctx, topic)
+		own, err = guess()
 	}
 	if err != nil {
 		return own, err
@@ -27,7 +29,7 @@ func (all broadcastGroups) listReaders(ctx context.Context, l *look, topic strin
 	for _, b := range l.slaves {
 		theirs, err := decodeInsight[insight.Readers](l.Call(ctx, b, req))
 		if insight.IsUnsupported(err) {
-			theirs, err = l.guessReaders(ctx, topic)
+			theirs, err = guess()
 		}
 		if err != nil {
 			return own, err

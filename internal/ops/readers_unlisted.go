@@ -37,7 +37,7 @@ func (l *look) guessReaders(ctx context.Context, topic string) (insight.Readers,
 }
 
 // doubtAbout returns why a list does not allow a drain. It is nil once the user has given up the missing readers.
-func (l *look) doubtAbout(ctx context.Context, list insight.Readers, abandon abandoned) *phrase {
+func (all broadcastGroups) doubtAbout(ctx context.Context, l *look, list insight.Readers, abandon abandoned) *phrase {
 	if name := clientName(l.master.Name, "unlisted"); list.Gap && !abandon.has(name) {
 		return phrasef("the list of readers at %s is full, damaged or partly hidden from this user; check that all consumers "+
 			"that keep their own offsets are running, and pass --abandon %s", l.master.Name, name)
@@ -45,31 +45,37 @@ func (l *look) doubtAbout(ctx context.Context, list insight.Readers, abandon aba
 	groups := slices.DeleteFunc(union(list.Doubtful, nil), func(name string) bool {
 		return abandon.has(name) || abandon.has(clientName(name, insight.OtherClients))
 	})
-	if groups = l.withoutCommitting(ctx, groups, list.List); len(groups) == 0 {
+	if slices.ContainsFunc(groups, func(name string) bool { return !all.get(name).searched }) {
+		all.searchOffsets(ctx, l, groups)
+	}
+	groups = slices.DeleteFunc(groups, func(name string) bool {
+		if g := all.get(name); !g.commits || len(g.recorded)+len(g.members) > 0 {
+			return false
+		}
+		online, err := l.Connections(ctx, l.master, name)
+		return err == nil && !broadcasts(&online)
+	})
+	if len(groups) == 0 {
 		return nil
 	}
 	return phrasef("the groups %s may have offline clients that %s has not recorded; check that all are running, and pass "+
 		"--abandon GROUP/others", someOf(groups), l.master.Name)
 }
 
-// withoutCommitting drops the unlisted groups that have offsets at another broker. Clients also send heartbeats to brokers
-// that they do not read.
-func (l *look) withoutCommitting(ctx context.Context, groups []string, listed []insight.Reader) []string {
-	if len(groups) == 0 {
-		return nil
-	}
+// searchOffsets asks all brokers whether some groups commit, since clients also send heartbeats to brokers that they
+// do not read.
+func (all broadcastGroups) searchOffsets(ctx context.Context, l *look, groups []string) {
 	cluster := l.fork()
 	// Without an answer, the doubt stays.
 	views, _ := Gather(ctx, cluster, cluster.Readers, func(b Broker) (map[string]bool, error) {
-		all, err := Decode[body.ConsumerOffsetSerializeWrapper](cluster.Call(ctx, b, Request(codec.ReqGetAllConsumerOffset, nil)))
-		return committingGroups(all.OffsetTable), err
+		w, err := Decode[body.ConsumerOffsetSerializeWrapper](cluster.Call(ctx, b, Request(codec.ReqGetAllConsumerOffset, nil)))
+		return committingGroups(w.OffsetTable), err
 	})
-	for _, v := range views {
-		groups = slices.DeleteFunc(groups, func(name string) bool {
-			return v.Value[name] && !slices.ContainsFunc(listed, func(r insight.Reader) bool { return r.Group == name })
-		})
+	for _, name := range groups {
+		g := all.get(name)
+		g.searched = true
+		g.commits = g.commits || slices.ContainsFunc(views, func(v Answer[map[string]bool]) bool { return v.Value[name] })
 	}
-	return groups
 }
 
 func committingGroups(table map[string]map[int32]codec.QueueOffset) map[string]bool {

@@ -106,7 +106,7 @@ func (sh *shrink) listReaders(ctx context.Context, u *unread, hasMessages bool) 
 	}
 	list, err := sh.broadcasts.listReaders(ctx, l, sh.after.Topic, sh.s)
 	if err == nil && hasMessages {
-		u.mayGrow, u.doubt = list.Starting, l.doubtAbout(ctx, list, sh.abandon)
+		u.mayGrow, u.doubt = list.Starting, sh.broadcasts.doubtAbout(ctx, l, list, sh.abandon)
 	}
 	return err
 }

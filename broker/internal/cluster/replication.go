@@ -130,7 +130,7 @@ func (node *Node) MasterFound(masterAddr, haAddr string) {
 		return
 	}
 	if node.setMaster(masterAddr) {
-		node.link.kind.Store(int32(unknownMaster))
+		node.link.forgetMaster()
 		node.o.Log.Info("master changed", "to", masterAddr, "haServerAddr", haAddr)
 		node.wakeSync()
 	}

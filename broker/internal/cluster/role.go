@@ -119,7 +119,7 @@ func (node *Node) becomeSlave(ctx context.Context, id int64, r *replicas.Role) e
 // follow starts the work of a slave of the master at addr.
 func (node *Node) follow(addr string) {
 	node.standBy()
-	node.link.kind.Store(int32(unknownMaster))
+	node.link.forgetMaster()
 	node.sync.Store(node.newSynchronize())
 	node.setMaster(addr)
 	_ = node.anticipate(addr, nil) // nothing to parse

@@ -69,7 +69,7 @@ const (
 // stateLink is what a slave has learned of its master.
 type stateLink struct {
 	kind atomic.Int32
-	// ignoresReaders says that the last master that answered keeps no roster.
+	// ignoresReaders says that the master keeps no roster.
 	ignoresReaders atomic.Bool
 	// conn is the one on which the master knows this slave.
 	conn atomic.Pointer[client.Conn]
@@ -78,6 +78,11 @@ type stateLink struct {
 }
 
 func (s *stateLink) is(kind masterKind) bool { return masterKind(s.kind.Load()) == kind }
+
+func (s *stateLink) forgetMaster() {
+	s.kind.Store(int32(unknownMaster))
+	s.ignoresReaders.Store(false)
+}
 
 // ServeFollowState answers a slave. c is the connection on which the slave can be asked for parts of its log.
 func (node *Node) ServeFollowState(c reactor.Conn, h *FollowStateHeader) (*FollowStateResponse, error) {

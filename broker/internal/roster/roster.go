@@ -56,7 +56,7 @@ type Table struct {
 	urgent    chan struct{} // somebody waits
 	added     atomic.Int32
 	signature signature
-	// naming keeps a copy of the table from missing a reader while Name moves it. No event loop takes it.
+	// naming keeps a copy of the table from seeing half of a Name or Forget. No event loop takes it.
 	naming sync.RWMutex
 
 	mu      sync.Mutex                             // of changes
@@ -180,8 +180,12 @@ func (t *Table) remove(r insight.Reader, e *Entry) {
 	}
 }
 
-// Forget removes the obsolete readers.
-func (t *Table) Forget(obsolete func(insight.Reader) bool) { t.Prune(obsolete, false) }
+// Forget removes the obsolete readers, in one state record. It may wait.
+func (t *Table) Forget(obsolete func(insight.Reader) bool) {
+	t.naming.Lock()
+	defer t.naming.Unlock()
+	t.Prune(obsolete, false)
+}
 
 // Prune is Forget, except that a slave leaves the entries of the state records to its master.
 func (t *Table) Prune(obsolete func(insight.Reader) bool, onSlave bool) {
