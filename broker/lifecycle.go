@@ -210,6 +210,7 @@ func (b *Broker) closeServices() error {
 	s.Schedule.Close()
 	b.receive.Engine().Close() // what it puts last goes by way of the timer
 	s.Close()
+	b.roster.EndBurst()
 	err := errors.Join(b.mirrors.SaveLocal(), b.state.close())
 	b.cluster.AwaitLastCopies()
 	err = errors.Join(err, b.cluster.Close(), b.store.Close())

@@ -39,7 +39,7 @@ func (l *look) guessReaders(ctx context.Context, topic string) (insight.Readers,
 // doubtAbout returns why a list does not allow a drain. It is nil once the user has given up the missing readers.
 func (all broadcastGroups) doubtAbout(ctx context.Context, l *look, list insight.Readers, abandon abandoned) *phrase {
 	if name := clientName(l.master.Name, "unlisted"); list.Gap && !abandon.has(name) {
-		return phrasef("the list of readers at %s is full, damaged or partly hidden from this user; check that all consumers "+
+		return phrasef("the list of readers at %s is incomplete or partly hidden from this user; check that all consumers "+
 			"that keep their own offsets are running, and pass --abandon %s", l.master.Name, name)
 	}
 	groups := slices.DeleteFunc(union(list.Doubtful, nil), func(name string) bool {
@@ -67,14 +67,15 @@ func (all broadcastGroups) doubtAbout(ctx context.Context, l *look, list insight
 func (all broadcastGroups) searchOffsets(ctx context.Context, l *look, groups []string) {
 	cluster := l.fork()
 	// Without an answer, the doubt stays.
-	views, _ := Gather(ctx, cluster, cluster.Readers, func(b Broker) (map[string]bool, error) {
+	views, err := Gather(ctx, cluster, cluster.Readers, func(b Broker) (map[string]bool, error) {
 		w, err := Decode[body.ConsumerOffsetSerializeWrapper](cluster.Call(ctx, b, Request(codec.ReqGetAllConsumerOffset, nil)))
 		return committingGroups(w.OffsetTable), err
 	})
+	_, partial := cluster.Warnings()
 	for _, name := range groups {
 		g := all.get(name)
-		g.searched = true
 		g.commits = g.commits || slices.ContainsFunc(views, func(v Answer[map[string]bool]) bool { return v.Value[name] })
+		g.searched = g.commits || err == nil && !partial
 	}
 }
 

@@ -26,10 +26,6 @@ func (q *Pull) noteReader() {
 	q.entry = q.svc.o.Roster.Note(r, from, q.svc.o.Self.IsSlave())
 }
 
-// maxBurst is the number of new entries between two periodic saves from which on groups without heartbeats do not wait.
-// Each wait rewrites the roster's file, which would slow down a tool that scans thousands of topics.
-const maxBurst = 64
-
 const awaitsReplicas = "a new broadcasting consumer is served once the master and its replicas have recorded it"
 
 // awaitEntry holds the first pulls of a consumer that may keep its own offsets until a crash or failover cannot take it off
@@ -45,16 +41,21 @@ func (q *Pull) awaitEntry() (outcome pullOutcome, done bool) {
 	members := svc.o.Consumers.Get(q.group.Name)
 	broadcasts := members != nil && members.Broadcasting() ||
 		members == nil && svc.o.Roster.HasNamed(q.group.Name, q.topic.Name)
-	if !broadcasts && !q.isLite() && (members != nil && members.Pushes() || members == nil && svc.o.Roster.Added() > maxBurst) {
-		return outcome, false
+	if !broadcasts && !q.isLite() {
+		if members == nil {
+			e = svc.o.Roster.StandIn(e, svc.o.Self.IsSlave())
+		}
+		if e.Confirmed() || members != nil && members.Pushes() {
+			return outcome, false
+		}
 	}
 	required := broadcasts && q.cfg.Broker.EnableControllerMode && svc.o.Store.MaxPhyOffset() > 0 &&
 		svc.o.Cluster.SharesReaders()
 	switch {
 	case !required && e.Saved():
 		return outcome, false
-	case q.awaited != e && q.postpone(func(w *heldPull) bool {
-		w.awaited = e
+	case q.awaited != q.entry && q.postpone(func(w *heldPull) bool {
+		w.awaited = q.entry
 		return svc.o.Roster.Await(e, required, svc.o.Clock, w.Wake)
 	}):
 		return pullParked, true

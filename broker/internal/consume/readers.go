@@ -11,7 +11,7 @@ import (
 
 // ListReaders returns the consumers that keep their own offsets in a topic, or with "" in any topic.
 func (svc *Service) ListReaders(topic string) insight.Readers {
-	all := insight.Readers{Gap: svc.o.Roster.HasGap()}
+	all := insight.Readers{Gap: svc.o.Roster.HasGap(svc.o.Self.IsSlave())}
 	all.List = slices.DeleteFunc(svc.o.Roster.List(topic), func(r insight.Reader) bool {
 		return svc.o.Topics.Get(r.Topic) == nil || svc.isOnlyUnnamed(r) && len(svc.o.Offsets.Offsets(r.Group, r.Topic)) > 0
 	})
@@ -75,6 +75,7 @@ func (svc *Service) KeepRoster() {
 			return
 		case <-svc.o.Roster.Urgent():
 		case <-t.C():
+			svc.o.Roster.EndBurst()
 			svc.pruneRoster()
 		}
 		if svc.o.Self.IsSlave() {

@@ -65,7 +65,7 @@ func (t *Table) Confirm(onSlave bool, replicate func() error) {
 	t.mu.Unlock()
 	var added []*Entry
 	for r, e := range t.all() {
-		if !e.Confirmed() {
+		if !e.Confirmed() && r != slaveBurst {
 			t.mu.Lock()
 			t.share(r, e, !onSlave || e.shared.Load())
 			t.mu.Unlock()
@@ -92,7 +92,7 @@ func (t *Table) Confirm(onSlave bool, replicate func() error) {
 func (t *Table) Offer() string {
 	var keys []string
 	for r, e := range t.all() {
-		if !e.shared.Load() {
+		if !e.shared.Load() && r != slaveBurst && r != masterBurst {
 			keys = append(keys, keyOf(r))
 		}
 	}

@@ -42,7 +42,7 @@ type Entry struct {
 	shared atomic.Bool
 	// saved says that SaveEntry has returned.
 	saved atomic.Bool
-	// lasting says that the entry has no client id, and a sender that no heartbeat will name.
+	// lasting says that no heartbeat or EndBurst removes the entry, as when it comes from another broker or run.
 	lasting atomic.Bool
 	// senders counts the connections that have pulled without a client id and are not named yet. Table.mu guards it.
 	senders int
@@ -54,9 +54,9 @@ type Table struct {
 	log       *slog.Logger
 	unshared  tablelog.Dirty[insight.Reader]
 	urgent    chan struct{} // somebody waits
-	added     atomic.Int32
+	added     atomic.Int32  // since EndBurst
 	signature signature
-	// naming keeps a copy of the table from seeing half of a Name or Forget. No event loop takes it.
+	// naming keeps a copy of the table from seeing half of a Name, Forget or EndBurst. No event loop takes it.
 	naming sync.RWMutex
 
 	mu      sync.Mutex                             // of changes
@@ -113,7 +113,7 @@ func (t *Table) Note(r insight.Reader, from *Sender, onSlave bool) *Entry {
 // add is called with mu.
 func (t *Table) add(r insight.Reader, from *Sender, onSlave bool) *Entry {
 	clients := t.clients.Get(r.Group, r.Topic)
-	if t.get(r) == nil && r.Client != "" && r != inherited && (t.count >= maxClients || len(r.Client) > maxClientIDBytes ||
+	if t.get(r) == nil && r.Client != "" && r.Group != "" && (t.count >= maxClients || len(r.Client) > maxClientIDBytes ||
 		clients != nil && clients.Len() >= maxClientsOfTopic) {
 		r.Client = insight.OtherClients
 	}
@@ -138,12 +138,6 @@ func (t *Table) HasNamed(group, topic string) bool {
 	clients := t.clients.Get(group, topic)
 	return clients != nil && (clients.Len() > 1 || clients.Get("") == nil)
 }
-
-// Added returns how many entries have been noted since the last Prune.
-func (t *Table) Added() int32 { return t.added.Load() }
-
-// HasGap reports whether the table has been full, or its files were damaged.
-func (t *Table) HasGap() bool { return t.get(gap) != nil }
 
 // List returns the readers of a topic, or with "" those of all topics.
 func (t *Table) List(topic string) (list []insight.Reader) {
@@ -189,7 +183,6 @@ func (t *Table) Forget(obsolete func(insight.Reader) bool) {
 
 // Prune is Forget, except that a slave leaves the entries of the state records to its master.
 func (t *Table) Prune(obsolete func(insight.Reader) bool, onSlave bool) {
-	t.added.Store(0)
 	for r, e := range t.all() {
 		if r.Group != "" && (!onSlave || !e.shared.Load()) && obsolete(r) {
 			t.remove(r, e)

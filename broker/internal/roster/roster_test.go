@@ -63,13 +63,13 @@ func TestFullTableSaysThatThereAreMoreReaders(t *testing.T) {
 	}
 	require.Len(t, table.List("T"), maxClientsOfTopic+1)
 	require.Contains(t, table.List("T"), reader("T", insight.OtherClients))
-	require.False(t, table.HasGap())
+	require.False(t, table.HasGap(false))
 	for i := range maxEntries {
 		table.Note(reader(strconv.Itoa(i), "c"), nil, false)
 	}
 	require.Equal(t, insight.OtherClients, table.List(strconv.Itoa(maxClients))[0].Client)
 	require.Len(t, table.List(""), maxEntries)
-	require.True(t, table.HasGap())
+	require.True(t, table.HasGap(false))
 }
 
 func TestDamageIsRepairedFromTheBackupOrReported(t *testing.T) {
@@ -83,7 +83,7 @@ func TestDamageIsRepairedFromTheBackupOrReported(t *testing.T) {
 		require.Equal(t, table.Snapshot(), open(disk).Snapshot())
 		require.NoError(t, vfs.WriteFileAtomic(disk, "/readers.json.bak", []byte(damage), false))
 		open(disk).Save()
-		require.True(t, open(disk).HasGap())
+		require.True(t, open(disk).HasGap(false))
 	}
 }
 
@@ -160,4 +160,30 @@ func TestUnnamedReaderOfASlaveOutlastsANamingButNoDeletion(t *testing.T) {
 	master.Forget(func(insight.Reader) bool { return true })
 	require.NoError(t, slave.Apply(master.Changes()))
 	require.Empty(t, slave.List(""))
+}
+
+func TestOnlyAFailureDuringABurstLeavesAGap(t *testing.T) {
+	for _, onSlave := range []bool{false, true} {
+		disk, waits := vfs.NewMem(), 0
+		table, successor := open(disk), open(vfs.NewMem())
+		for i := range 10 * maxAwaited {
+			if e := table.StandIn(table.Note(reader(strconv.Itoa(i), ""), nil, onSlave), onSlave); !e.Saved() {
+				table.SaveEntry(e)
+				require.NoError(t, successor.Apply(table.Changes()))
+				waits++
+			}
+		}
+		require.Equal(t, maxAwaited+1, waits)
+		require.False(t, table.HasGap(onSlave) || successor.HasGap(true))
+		require.Equal(t, !onSlave, successor.HasGap(false))
+		restarted := open(disk)
+		restarted.EndBurst()
+		require.True(t, restarted.HasGap(onSlave))
+
+		table.EndBurst()
+		table.Save()
+		require.NoError(t, successor.Apply(table.Changes()))
+		require.False(t, open(disk).HasGap(onSlave) || successor.HasGap(false))
+		require.Len(t, open(disk).List(""), 10*maxAwaited)
+	}
 }

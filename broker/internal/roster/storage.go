@@ -42,6 +42,9 @@ func Open(fsys vfs.FS, configDir string, log *slog.Logger) *Table {
 		content := t.file.Read(part)
 		err := content.Err
 		for key, e := range content.Value {
+			if e.Local && (key == keyOf(masterBurst) || key == keyOf(slaveBurst)) {
+				key = keyOf(gap)
+			}
 			err = errors.Join(err, t.setKey(key, &e))
 		}
 		if err == nil {

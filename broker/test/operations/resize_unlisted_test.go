@@ -1,6 +1,7 @@
 package operations_test
 
 import (
+	"strconv"
 	"testing"
 	"time"
 
@@ -137,5 +138,24 @@ func TestDrainAsksAboutBroadcastersWhileASlaveWithAFixedRoleIsAway(t *testing.T)
 		require.Contains(f, f.warnings(), "a replica of broker-a is not connected")
 		follow(2)
 		f.must(command, args)
+	})
+}
+
+func TestDrainKnowsOfACrashDuringABurstOfNewReaders(t *testing.T) {
+	eachDrain(t, "", func(f *fleet, command, args string) {
+		burst := func(prefix string) {
+			for i := range 100 {
+				Permitted(f, f.a.Do(PullRequest(prefix+strconv.Itoa(i), "T", 1, 0, 0)))
+			}
+		}
+		burst("scan")
+		outages["restart"](f, nil)
+		_, err := f.plan(command, args)
+		require.NoError(f, err)
+		require.NotContains(f, f.warnings(), "unlisted")
+		burst("scanner")
+		f.a = f.a.Kill()
+		Elapse(time.Minute)
+		f.fails(command, args+"abandon=scan*", "--abandon broker-a/unlisted")
 	})
 }

@@ -320,7 +320,7 @@ export default {
   "{} has not always recorded its readers; check that all consumers that broadcast or keep their own offsets are running": '{} 并非一直记录其读取者；请确认所有广播消费者和自行保存位点的消费者都在运行',
   "a replica of {} is not connected, and may have served consumers that the others do not know": '{} 有一个副本未连接，它可能服务过其他副本不知道的消费者',
   "the groups {} may have offline clients that {} has not recorded; check that all are running, and pass --abandon GROUP/others": '消费组 {} 可能有 {} 未记录的离线客户端；请确认所有客户端都在运行，然后传入 --abandon GROUP/others',
-  "the list of readers at {} is full, damaged or partly hidden from this user; check that all consumers that keep their own offsets are running, and pass --abandon {}": '{} 的读取者列表已满、已损坏或对该用户部分不可见；请确认所有自行保存位点的消费者都在运行，然后传入 --abandon {}',
+  "the list of readers at {} is incomplete or partly hidden from this user; check that all consumers that keep their own offsets are running, and pass --abandon {}": '{} 的读取者列表不完整，或对该用户部分不可见；请确认所有自行保存位点的消费者都在运行，然后传入 --abandon {}',
   "the broadcasting consumers of {} keep reconnecting; repeat the change": '{} 的广播消费者不断重新连接；请重试',
   "broadcasting consumers get time to reconnect": '等待广播消费者重新连接',
   "it is still starting, or is a pull consumer that lists no queues": '它仍在启动，或是不列出队列的拉取消费者',
