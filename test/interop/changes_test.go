@@ -27,8 +27,7 @@ func TestRoutineChanges(t *testing.T) {
 			program := w.build(t, client{name: "changes", version: version, mainClass: "interop.Changes",
 				sources: []string{"changes"}})
 			sys := startSystem(t, w)
-			program = append(program, "push-version", "push-popped", "poll-popped", "poll_broadcast-deploy", "poll_broadcast-assign",
-				"broadcast-offline")
+			changes := []string{"push-version", "push-popped", "poll-popped", "poll_broadcast-deploy", "broadcast-offline"}
 			kinds := []string{"push", "orderly", "poll", "broadcast", "poll_broadcast"}
 			if version == javaoracle.Version55 {
 				kinds = append(kinds, "pop")
@@ -39,12 +38,15 @@ func TestRoutineChanges(t *testing.T) {
 				require.NoError(t, err)
 			}
 			for _, kind := range kinds {
-				program = append(program, kind+"-visitor", kind+"-late", kind+"-resize", kind+"-again", kind+"-reset")
+				changes = append(changes, kind+"-visitor", kind+"-late", kind+"-resize", kind+"-again", kind+"-reset")
 			}
 			leaveRetries(t, sys, "push-popped")
 			leaveRetries(t, sys, "poll-popped")
-			w.executeWith(t, []string{"NAMESRV_ADDR=" + sys.Namesrv, "BROKER_NAME=" + sys.brokerName, "SKYLARK=" + rig.Binary(t),
-				"CLIENT_VERSION=" + version}, w.tmp, program[0], program[1:]...)
+			env := []string{"NAMESRV_ADDR=" + sys.Namesrv, "BROKER_NAME=" + sys.brokerName, "SKYLARK=" + rig.Binary(t),
+				"CLIENT_VERSION=" + version}
+			w.executeWith(t, env, w.tmp, program[0], append(program[1:], changes...)...)
+			// Until its first pull is answered, this consumer may read any topic, so the other drains would refuse.
+			w.executeWith(t, env, w.tmp, program[0], append(program[1:], "poll_broadcast-assign")...)
 		})
 	}
 }
