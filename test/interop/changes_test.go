@@ -27,7 +27,8 @@ func TestRoutineChanges(t *testing.T) {
 			program := w.build(t, client{name: "changes", version: version, mainClass: "interop.Changes",
 				sources: []string{"changes"}})
 			sys := startSystem(t, w)
-			changes := []string{"push-version", "push-popped", "poll-popped", "poll_broadcast-deploy", "broadcast-offline"}
+			changes := []string{"push-version", "push-popped", "poll-popped", "poll_broadcast-deploy", "broadcast-offline",
+				"broadcast-late-slow", "poll_broadcast-late-slow"}
 			kinds := []string{"push", "orderly", "poll", "broadcast", "poll_broadcast"}
 			if version == javaoracle.Version55 {
 				kinds = append(kinds, "pop")

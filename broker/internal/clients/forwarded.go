@@ -31,22 +31,24 @@ type Start struct {
 // of its own, so the former master asks.
 type relayedStart struct {
 	Start
-	// settled is false while the client must be asked again.
-	settled bool
 	// at is the offset of its first pull. Answers can be lost, so it has begun only when it pulls at another.
 	at codec.QueueOffset
 }
 
 // AskStart reports whether a pull must not be forwarded yet, because a broadcasting consumer is being asked when it
 // started. It does not wait.
-func (svc *Service) AskStart(h *codec.PullMessageHeader, from reactor.Conn) (asking bool) {
+func (svc *Service) AskStart(req *codec.Command, h *codec.PullMessageHeader, from reactor.Conn) (asking bool) {
 	members, s := svc.members.Lookup(h.ConsumerGroup), SessionOf(from)
+	question := func() Question {
+		return Question{Conn: from, Group: string(h.ConsumerGroup), Topic: string(h.Topic), QueueID: h.QueueID,
+			Version: h.SubVersion, MayBeSDK: MayBeSDK(req, h)}
+	}
 	switch {
 	case s == nil, members != nil && !members.Broadcasting(), h.Physical, h.SysFlag&codec.PullFlagSuspend == 0,
 		max(len(h.Topic), len(h.ConsumerGroup)) > codec.MaxRetryTopicLength, len(h.ProxyForwardClientID) > 0:
 		return false
 	case h.SysFlag&codec.PullFlagLitePull != 0:
-		return svc.askLiteStart(from, string(h.ConsumerGroup), string(h.Topic), h.QueueID)
+		return svc.askLiteStart(question())
 	case members == nil:
 		return false
 	case !members.Pushes(): // Java's other pull consumers choose their offsets, and would pass a refusal to the application
@@ -54,38 +56,33 @@ func (svc *Service) AskStart(h *codec.PullMessageHeader, from reactor.Conn) (ask
 			return false
 		}
 	}
-	st, group, topic, id, at := s.starts(), string(h.ConsumerGroup), string(h.Topic), h.QueueID, h.QueueOffset
-	pull, first := st.First(group, topic, id, at)
-	if _, settled := st.relayedSince(groupQueue{group, topic, id}, at); settled || !first {
+	st, q, at := s.starts(), question(), h.QueueOffset
+	queue := groupQueue{q.Group, q.Topic, q.QueueID}
+	pull, first := st.First(q.Group, q.Topic, q.QueueID, at, svc.o.Clock.Millis())
+	if _, settled := st.relayedSince(queue, at); settled || !first {
 		return false
 	}
 	settle := func() {
-		r, start := Reported(from, group, topic), relayedStart{at: at}
-		atStart, unread := r.Unread[id]
-		if unread {
-			start.SinceIfNew = r.Started
-		}
-		if atStart && r.Started > 0 {
-			start.Since = r.Started
-		} else if pull.AtEnd || pull.NewQueue {
-			start.Since = pull.HeartbeatAt
+		r := Reported(from, q.Group, q.Topic)
+		start := relayedStart{r.Start(q.QueueID, pull), at}
+		if pull.HeartbeatAt > 0 && (pull.AtEnd || pull.NewQueue) {
+			start.Since = min(cmp.Or(start.Since, pull.HeartbeatAt), pull.HeartbeatAt)
 		}
 		st.mu.Lock()
 		defer st.mu.Unlock()
-		// The first answer may be older than the pull, and so lack its queue.
-		_, second := st.relayed[groupQueue{group, topic, id}]
-		if start.settled = unread || second || r.Started == 0; !r.Postponed && len(st.relayed) < maxStarts {
-			st.relayed[groupQueue{group, topic, id}] = start
+		if _, settled := st.relayed[queue]; !settled && !r.Postponed && len(st.relayed) < maxStarts {
+			st.relayed[queue] = start
 		}
 	}
-	if asking = svc.AskSubscription(from, group, topic, h.SubVersion, settle); !asking {
+	if asking = svc.Ask(q, settle); !asking {
 		settle()
 	}
 	return asking
 }
 
 // askLiteStart is AskStart for a lite pull consumer. Each of its pulls that follows a query for the end gets a Start.
-func (svc *Service) askLiteStart(from reactor.Conn, group, topic string, id int32) (asking bool) {
+func (svc *Service) askLiteStart(q Question) (asking bool) {
+	from, group, topic, id := q.Conn, q.Group, q.Topic, q.QueueID
 	st, now := SessionOf(from).starts(), svc.o.Clock.Millis()
 	st.mu.Lock()
 	p, e := putBounded(st.positions, groupQueue{group, topic, id}), st.endsOf(topic, id)
@@ -93,14 +90,17 @@ func (svc *Service) askLiteStart(from reactor.Conn, group, topic string, id int3
 	p.firstPullAt = cmp.Or(p.firstPullAt, now)
 	mustAsk := unplaced && p.owedSince == 0 && !p.asked
 	st.mu.Unlock()
-	if mustAsk && svc.AskSubscription(from, group, topic, 0, func() { changeStarts(from, func(*Starts) { p.asked = true }) }) {
+	if mustAsk && svc.Ask(q, func() {
+		postponed := Reported(from, group, topic).Postponed
+		changeStarts(from, func(*Starts) { p.asked = !postponed })
+	}) {
 		return true
 	}
 	report := Reported(from, group, topic)
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	if p.start, p.hasNext = (Start{}), false; unplaced {
-		since := report.LiteStart(id, st.broadcasts[groupTopic{group, topic}].millis, now)
+		since := report.LiteStart(id, st.broadcasts[groupTopic{group, topic}].millis, p.firstPullAt)
 		p.begin(min(cmp.Or(since, now), p.firstPullAt))
 		p.start, p.forwarded = Start{Since: p.owedSince, Subscribes: since > 0 && p.fetchedAt == 0}, e.serial
 	} else {
@@ -115,10 +115,10 @@ func (st *Starts) relayedSince(queue groupQueue, at codec.QueueOffset) (_ Start,
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	start, ok := st.relayed[queue]
-	if ok && (st.begun[queue] || start.settled && start.at != at) {
-		start.Start, st.relayed[queue] = Start{}, relayedStart{settled: true}
+	if ok && (st.begun[queue] || start.at != at) {
+		start.Start, st.relayed[queue] = Start{}, relayedStart{}
 	}
-	return start.Start, start.settled || len(st.relayed) >= maxStarts
+	return start.Start, ok || len(st.relayed) >= maxStarts
 }
 
 // RelayedStarts returns the Starts of the clients that a former master forwards on a connection. A full table starts over,
@@ -127,7 +127,7 @@ func (s *Session) RelayedStarts() *Starts {
 	st := s.lockStarts()
 	defer st.mu.Unlock()
 	if st.forwarded == nil {
-		st.forwarded = &Starts{begun: map[groupQueue]bool{}}
+		st.forwarded = &Starts{begun: map[groupQueue]bool{}, positions: map[groupQueue]*position{}}
 	}
 	st.forwarded.mu.Lock()
 	defer st.forwarded.mu.Unlock()

@@ -29,9 +29,10 @@ func (e askedEnds) askedAfter(serial uint64) bool { return e.serial > serial && 
 
 // position is where a consumer stands in a queue.
 type position struct {
-	subscribes  bool  // it began without an offset, and did not pick the queue itself
-	firstPullAt int64 // ms
-	noOffset    bool  // its clustering group has none
+	subscribes  bool              // it began without an offset, and did not pick the queue itself
+	firstPullAt int64             // ms
+	noOffset    bool              // its clustering group has none
+	unchecked   codec.QueueOffset // see NoteUnchecked, or 0
 	hasNext     bool
 	next        codec.QueueOffset // from the last answer
 	// owedSince is the time in ms of the first message that it may not have stored an offset for, or 0.
@@ -69,6 +70,8 @@ func (p *position) begin(since int64) {
 // forgetGroup lets a consumer that starts again on a connection begin anew.
 func (st *Starts) forgetGroup(group string) {
 	maps.DeleteFunc(st.positions, func(q groupQueue, _ *position) bool { return q.group == group })
+	maps.DeleteFunc(st.begun, func(q groupQueue, _ bool) bool { return q.group == group })
+	maps.DeleteFunc(st.relayed, func(q groupQueue, _ relayedStart) bool { return q.group == group })
 	maps.DeleteFunc(st.broadcasts, func(t groupTopic, _ subscribed) bool { return t.group == group })
 }
 

@@ -2,50 +2,31 @@ package clients
 
 import (
 	"cmp"
-	"maps"
 	"strconv"
 	"strings"
-	"sync"
 
 	"skylark/broker/conn"
 	"skylark/codec"
 	"skylark/codec/body"
-	"skylark/internal/clock"
-	"skylark/reactor"
 )
-
-// A push consumer's pull names only the version of its filter. If no heartbeat has brought that version, the broker asks the
-// client for its subscriptions, because the next heartbeat may be 30 s away.
 
 const (
 	// HeartbeatWaitMillis is longer than a client's time between two heartbeats.
 	HeartbeatWaitMillis = 40_000
-	// MaxDiscoveryMillis is how long a client may take to find a new queue. It needs a route and a rebalance, and sends no
+	// maxDiscoveryMillis is how long a client may take to find a new queue. It needs a route and a rebalance, and sends no
 	// heartbeat to a broker that none of its routes names.
-	MaxDiscoveryMillis = 120_000
-	// silentMillis is how long a client is not asked again after it has given no useful answer.
-	silentMillis = 30_000
-	// maxReports bounds the groups and topics of one connection that are remembered.
-	maxReports = 256
+	maxDiscoveryMillis = 120_000
 	// maxReportedBytes bounds an expression. A client with a longer one waits for its heartbeat.
 	maxReportedBytes = 4096
 	// maxUnread bounds the queues of a Report.
 	maxUnread = 1024
 	// startMillis covers a consumer's start and its first two rebalances.
 	startMillis = 45_000
-	// pullTimeoutMillis is the client's. A pull that seems older shows that its clock is behind.
-	pullTimeoutMillis = 30_000
+	// maxPullAgeMillis is longer than a client waits before it pulls again. An older pull shows that its clock is behind.
+	maxPullAgeMillis = 40_000
 	// maxPauseMillis is how long a client may stand still between two readings of its clock.
 	maxPauseMillis = 2000
 )
-
-// reports holds the answers of one connection.
-type reports struct {
-	mu    sync.Mutex
-	table map[groupTopic]*report
-}
-
-type groupTopic struct{ group, topic string }
 
 // Report is what a client has answered about one of its subscriptions.
 type Report struct {
@@ -62,57 +43,14 @@ type Report struct {
 	Unread map[int32]bool
 	// Postponed says that the client cannot answer yet. That holds for at most HeartbeatWaitMillis.
 	Postponed bool
+	// overdue says that an SDK has not answered in that time. It then gets all that it could be owed.
+	overdue bool
 }
 
-type report struct {
-	Report
-	waiting        []func() // not empty while the client is being asked
-	askFrom        int64    // steady ms
-	postponedUntil int64    // steady ms, or 0
-}
-
-// Reported returns what a client has answered when it was last asked.
-func Reported(c reactor.Conn, group, topic string) (last Report) {
-	if s := SessionOf(c); s != nil {
-		s.reports.mu.Lock()
-		defer s.reports.mu.Unlock()
-		if r := s.reports.table[groupTopic{group, topic}]; r != nil {
-			last = r.Report
-		}
-	}
-	return last
-}
-
-// AskSubscription asks a client for a subscription of at least some version, and calls done when it has answered or
-// failed to. It does not wait. If it returns false, it has not asked.
-func (svc *Service) AskSubscription(c reactor.Conn, group, topic string, version int64, done func()) bool {
-	s := SessionOf(c)
-	if s == nil || svc.o.AskSubscriptions == nil {
-		return false
-	}
-	r, first := s.reports.join(groupTopic{group, topic}, clock.Steady(svc.o.Clock), done)
-	if first {
-		var id string
-		if members := svc.members.Get(group); members != nil {
-			id = members.IDOf(c)
-		}
-		svc.o.AskSubscriptions(c, group, id, func(info *body.ConsumerRunningInfo) {
-			answer := Report{Postponed: true}
-			if info != nil {
-				answer = svc.readReport(info, topic, version)
-			}
-			for _, resume := range s.reports.settle(r, answer, clock.Steady(svc.o.Clock)) {
-				resume()
-			}
-		})
-	}
-	return r != nil
-}
-
-func (svc *Service) readReport(info *body.ConsumerRunningInfo, topic string, version int64) Report {
+func (svc *Service) readReport(info *body.ConsumerRunningInfo, asked Question) Report {
 	r := Report{Unread: map[int32]bool{}, Stored: map[int32]codec.QueueOffset{}}
 	for _, sd := range info.SubscriptionSet {
-		if sd != nil && sd.Topic == topic && sd.SubVersion >= version &&
+		if sd != nil && sd.Topic == asked.Topic && sd.SubVersion >= asked.Version &&
 			len(sd.SubString)+len(sd.ExpressionType) <= maxReportedBytes {
 			sd.TagsSet, sd.CodeSet = nil, nil                      // they follow from the expression
 			r.Sub, _ = conn.NewSubscription(cloneSubscription(sd)) // its pulls get the error
@@ -129,40 +67,58 @@ func (svc *Service) readReport(info *body.ConsumerRunningInfo, topic string, ver
 	} else if from == string(body.FromLastOffset) && model == string(body.Broadcasting) && r.Sub != nil {
 		r.Subscribed = max(created, r.Sub.Data.SubVersion)
 	}
-	var pulledAt int64 // its clock's time just now, since a pull has prompted the question
 	for mq, q := range info.MQTable {
 		here := mq.BrokerName == svc.o.Config.Broker().BrokerName ||
 			strings.HasPrefix(mq.BrokerName, codec.LogicalQueueBrokerPrefix)
-		if here && mq.Topic == topic && q != nil && !q.Dropped && len(r.Stored) < maxUnread {
+		if here && mq.Topic == asked.Topic && q != nil && !q.Dropped && len(r.Stored) < maxUnread {
 			r.Stored[mq.QueueID] = codec.QueueOffset(q.CommitOffset)
-			if pulledAt = max(pulledAt, q.LastPullTimestamp); blind || early || isUnread(q) {
-				r.Unread[mq.QueueID] = !blind && isUnread(q) && q.LastLockTimestamp-r.Started <= startMillis
+			if blind || early || isUnread(q) {
+				r.Unread[mq.QueueID] = !blind && isUnread(q) && q.LastLockTimestamp-created <= startMillis
 			}
-		}
-	}
-	if behind := svc.o.Clock.Millis() - pulledAt; pulledAt > 0 && (behind < 0 || behind > pullTimeoutMillis) {
-		if r.Started > 0 {
-			r.Started += behind
-		} else if r.Subscribed > 0 && behind < 0 { // early 5.x clients do not note their pulls
-			r.Subscribed += behind
+			if mq.QueueID == asked.QueueID && q.LastPullTimestamp > 0 {
+				r.adjustClock(asked.millis - q.LastPullTimestamp)
+			}
 		}
 	}
 	return r
 }
 
-// Resumes reports whether a first pull continues from an offset that the consumer has stored.
+// adjustClock converts the client's times, given the apparent age in ms of its pull.
+func (r *Report) adjustClock(age int64) {
+	if r.Started > 0 {
+		r.Started += min(age, 0) + max(age-maxPullAgeMillis, 0)
+	} else if r.Subscribed > 0 { // early 5.x clients do not note their pulls
+		r.Subscribed += min(age, 0)
+	}
+}
+
+// Resumes reports whether a first pull may continue from an offset that the consumer has stored.
 func (r Report) Resumes(id int32, at codec.QueueOffset, maySeek bool) bool {
-	return r.Stored[id] > 0 && (!maySeek || r.Stored[id] == at)
+	return r.Stored[id] > 0 && (!maySeek || r.Stored[id] == at) || r.overdue
+}
+
+// Start returns from when on a consumer is owed the messages of a queue: from its creation, if it has got none of them.
+// It may have the offset from another broker or connection, so only the client knows.
+func (r Report) Start(id int32, pull FirstPull) (s Start) {
+	if r.overdue {
+		return Start{Since: pull.Horizon}
+	}
+	if atStart, unread := r.Unread[id]; r.Started > 0 && (unread || pull.Unchecked) {
+		if s.SinceIfNew = max(r.Started, pull.Horizon); atStart || pull.AtEnd && !pull.Added {
+			s.Since = s.SinceIfNew
+		}
+	}
+	return s
 }
 
 // LiteStart returns from when on, in ms, a lite pull consumer is owed the messages of a queue, or 0.
-func (r Report) LiteStart(id int32, heartbeatAt, now int64) int64 {
+func (r Report) LiteStart(id int32, heartbeatAt, firstPullAt int64) int64 {
 	if r.Stored[id] > 0 { // another part of its process has asked for the end
 		return 0
-	} else if r.Subscribed == 0 {
+	} else if r.Subscribed == 0 && !r.overdue {
 		return heartbeatAt
 	}
-	since := max(r.Subscribed, now-MaxDiscoveryMillis)
+	since := max(r.Subscribed, firstPullAt-maxDiscoveryMillis)
 	return min(since, cmp.Or(heartbeatAt, since))
 }
 
@@ -170,44 +126,4 @@ func (r Report) LiteStart(id int32, heartbeatAt, now int64) int64 {
 func isUnread(q *body.ProcessQueueInfo) bool {
 	gap := q.LastLockTimestamp - q.LastConsumeTimestamp
 	return q.CachedMsgCount+q.TransactionMsgCount == 0 && q.LastConsumeTimestamp > 0 && 0 <= gap && gap <= maxPauseMillis
-}
-
-func (rs *reports) join(key groupTopic, now int64, done func()) (r *report, first bool) {
-	rs.mu.Lock()
-	defer rs.mu.Unlock()
-	if rs.table == nil {
-		rs.table = map[groupTopic]*report{}
-	}
-	if rs.table[key] == nil && len(rs.table) < maxReports {
-		rs.table[key] = &report{askFrom: now}
-	}
-	if r = rs.table[key]; r == nil || now < r.askFrom || len(r.waiting) >= maxStarts {
-		return nil, false
-	}
-	r.waiting = append(r.waiting, done)
-	return r, len(r.waiting) == 1
-}
-
-func (rs *reports) settle(r *report, answer Report, now int64) (waiting []func()) {
-	rs.mu.Lock()
-	defer rs.mu.Unlock()
-	if answer.Postponed {
-		r.postponedUntil = cmp.Or(r.postponedUntil, now+HeartbeatWaitMillis)
-		answer.Postponed = now < r.postponedUntil
-	} else {
-		r.postponedUntil = 0
-	}
-	if answer.Sub == nil && !answer.Postponed {
-		r.askFrom = now + silentMillis
-	}
-	answer.Sub = cmp.Or(answer.Sub, r.Sub) // an earlier one still holds for its version
-	// The first answer counts, since a push consumer stores the offset to which it is led.
-	if len(answer.Stored) == 0 || len(r.Stored) >= maxUnread {
-		answer.Stored = r.Stored
-	} else {
-		maps.Copy(answer.Stored, r.Stored)
-	}
-	r.Report = answer
-	waiting, r.waiting = r.waiting, nil
-	return waiting
 }

@@ -19,7 +19,6 @@ import (
 	"skylark/broker/stats"
 	"skylark/broker/topic"
 	"skylark/codec"
-	"skylark/codec/body"
 	"skylark/config"
 	"skylark/internal/clock"
 	"skylark/internal/linger"
@@ -47,9 +46,8 @@ type Options struct {
 	MaxOffset func(topic string, queueID int32) codec.QueueOffset
 	// Notify tells a consumer to rebalance; must not wait.
 	Notify func(c reactor.Conn, group string) error
-	// AskSubscriptions calls done once with a consumer's report. That is nil if the client may soon give one, and
-	// otherwise empty if it gives none. It must not wait.
-	AskSubscriptions func(c reactor.Conn, group, clientID string, done func(*body.ConsumerRunningInfo))
+	// AskSubscriptions may be nil.
+	AskSubscriptions Asker
 	// DropPolls removes the long polls of a connection.
 	DropPolls func(connID uint64)
 }

@@ -1,6 +1,7 @@
 package clients
 
 import (
+	"cmp"
 	"strings"
 	"sync"
 
@@ -31,6 +32,7 @@ type subscribed struct {
 	queues int32
 	millis int64
 	pushes bool
+	added  bool // see FirstPull
 }
 
 // starts makes them at its first call.
@@ -71,10 +73,17 @@ type FirstPull struct {
 	HeartbeatAt int64
 	// AtEnd says that it pulls at an end that it has asked for, and NewQueue that the queue is younger than the heartbeat.
 	AtEnd, NewQueue bool
+	// Added says that it has subscribed to the topic while it was running.
+	Added bool
+	// From is where it has begun. That is before the pull only if Unchecked says that it was served before its heartbeat.
+	From      codec.QueueOffset
+	Unchecked bool
+	// Horizon is the earliest time in ms to which a report can lead it back. It stays the same while the pull is repeated.
+	Horizon int64
 }
 
 // First describes a pull, unless the consumer has begun the queue. For a static topic, id and at are the logical ones.
-func (st *Starts) First(group, topic string, id int32, at codec.QueueOffset) (_ FirstPull, ok bool) {
+func (st *Starts) First(group, topic string, id int32, at codec.QueueOffset, now int64) (_ FirstPull, ok bool) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	if st.begun[groupQueue{group, topic, id}] || len(st.begun) >= maxStarts {
@@ -84,7 +93,20 @@ func (st *Starts) First(group, topic string, id int32, at codec.QueueOffset) (_ 
 	if !s.pushes { // it may choose its offsets
 		s.millis = 0
 	}
-	return FirstPull{s.millis, ends.include(at), id >= s.queues}, true
+	p := putBounded(st.positions, groupQueue{group, topic, id})
+	p.firstPullAt, at = cmp.Or(p.firstPullAt, now), min(at, cmp.Or(p.unchecked, at))
+	return FirstPull{HeartbeatAt: s.millis, AtEnd: ends.include(at) || ends.remote, NewQueue: id >= s.queues, Added: s.added,
+		From: at, Unchecked: p.unchecked > 0, Horizon: p.firstPullAt - maxDiscoveryMillis}, true
+}
+
+// NoteUnchecked records a pull of a group that has sent no heartbeat, in case it is the first one of a new broadcaster.
+func (st *Starts) NoteUnchecked(group, topic string, id int32, at codec.QueueOffset, now int64) {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	if e := st.endsOf(topic, id); e.askedAfter(0) && e.include(at) {
+		p := putBounded(st.positions, groupQueue{group, topic, id})
+		p.firstPullAt, p.unchecked = cmp.Or(p.firstPullAt, now), cmp.Or(p.unchecked, at)
+	}
 }
 
 // AtEnd is FirstPull.AtEnd for a client whose start is kept in RelayedStarts.

@@ -33,6 +33,8 @@ type Origin struct {
 	Lite bool
 	// Mirror marks the mirror of another cluster.
 	Mirror bool
+	// MayBeSDK is clients.MayBeSDK for the request.
+	MayBeSDK bool
 	// Forwarded, Start and Stored come from a former master. See clients.Peer and clients.Member.
 	Forwarded uint64
 	Start     clients.Start
@@ -43,6 +45,8 @@ type Origin struct {
 	asked logicalPosition
 	// hasReport says that the client has answered a question since it sent the pull, or has failed to.
 	hasReport bool
+	// lacksOffset marks a broadcaster's first pull. It is not parked, since the consumer stores an offset only after an answer.
+	lacksOffset bool
 	// awaited is the entry on the roster that it has waited for.
 	awaited *roster.Entry
 }
@@ -318,7 +322,7 @@ func (q *Pull) answer() pullOutcome {
 	case code == codec.RespSuccess:
 		q.count()
 		q.respond(code, res.Status.String(), &res.Messages)
-	case code == codec.RespPullNotFound && q.first && h.SysFlag&codec.PullFlagSuspend != 0 && q.park():
+	case code == codec.RespPullNotFound && q.first && h.SysFlag&codec.PullFlagSuspend != 0 && !q.lacksOffset && q.park():
 		return pullParked
 	default:
 		q.respond(code, res.Status.String(), nil)

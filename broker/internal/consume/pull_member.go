@@ -31,7 +31,7 @@ func (q *Pull) memberSubscription(cg *conn.Consumers) (ok bool, outcome pullOutc
 		if current(r.Sub) {
 			return q.use(r.Sub)
 		}
-		if (!q.hasReport || !r.Postponed) && q.awaitSubscription() {
+		if (!q.hasReport || !r.Postponed) && q.longPoll && q.postpone(q.ask) {
 			return false, pullParked
 		}
 	}
@@ -65,10 +65,31 @@ func (q *Pull) use(sub *conn.Subscription) (ok bool, outcome pullOutcome) {
 	return q.allowed()
 }
 
-// awaitSubscription holds a long poll while its client is asked for its filter, and then runs it anew.
-func (q *Pull) awaitSubscription() bool {
-	return q.longPoll && q.postpone(func(w *heldPull) bool {
-		w.hasReport = true
-		return q.svc.o.Clients.AskSubscription(q.Conn, q.group.Name, q.topic.Name, q.Header.SubVersion, w.Wake)
-	})
+// ask runs a postponed pull anew once its client has reported its state, or has failed to.
+func (q *Pull) ask(w *heldPull) bool {
+	w.hasReport = true
+	id, _ := q.position()
+	return q.svc.o.Clients.Ask(clients.Question{Conn: q.Conn, Group: q.group.Name, Topic: q.topic.Name, QueueID: id,
+		Version: q.Header.SubVersion, MayBeSDK: q.MayBeSDK}, w.Wake)
+}
+
+const awaitsReport = "this offset is checked once the consumer can report its state"
+
+// report returns the consumer's state since it sent the pull. While that is still to come, it holds or refuses the pull, and
+// done is true. Only a long poll on the consumer's own connection prompts a question.
+func (q *Pull) report() (r clients.Report, outcome pullOutcome, done bool) {
+	noRoom := false
+	if !q.hasReport && q.longPoll && !q.Header.Physical && q.Forwarded == 0 {
+		noRoom = true
+		if q.postpone(func(w *heldPull) bool { noRoom = false; return q.ask(w) }) {
+			return r, pullParked, true
+		}
+	} else if !q.hasReport {
+		return clients.Report{Stored: clients.Reported(q.Conn, q.group.Name, q.topic.Name).Stored}, outcome, false
+	}
+	if r = clients.Reported(q.Conn, q.group.Name, q.topic.Name); r.Postponed || noRoom {
+		_, outcome = q.refuse(codec.RespSubscriptionNotExist, awaitsReport, 0)
+		return r, outcome, true
+	}
+	return r, outcome, false
 }

@@ -69,12 +69,15 @@ func (q *Pull) placeLite() (outcome pullOutcome, done bool) {
 			return pullWouldWait, !q.updateIdle(starts)
 		case pull.Since != 0:
 			since, limit = pull.Since, pull.Limit
-		case !q.hasReport && q.awaitSubscription():
-			return pullParked, true
 		default:
-			r := clients.Reported(q.Conn, group, topic)
-			if start := r.LiteStart(id, pull.HeartbeatAt, q.Millis); start > 0 || r.Postponed {
-				since, subscribes, firstAt = min(cmp.Or(start, never), pull.FirstAt), true, pull.FirstAt
+			r, outcome, done := q.report()
+			if done {
+				return outcome, true
+			}
+			if start := r.LiteStart(id, pull.HeartbeatAt, pull.FirstAt); start > 0 {
+				since, subscribes, firstAt = min(start, pull.FirstAt), true, pull.FirstAt
+			} else if pull.FirstAt < q.Millis && r.Stored[id] <= 0 { // it may have asked for the end again after a refusal
+				since = pull.FirstAt
 			}
 		}
 	}

@@ -47,6 +47,7 @@ func (q *Pull) correctStart() (outcome pullOutcome, done bool) {
 	}
 	starts, members := q.broadcastState()
 	if starts == nil {
+		q.noteUnchecked()
 		return outcome, false
 	}
 	group, topic, id := q.group.Name, q.topic.Name, q.Header.QueueID
@@ -61,7 +62,15 @@ func (q *Pull) correctStart() (outcome pullOutcome, done bool) {
 	if q.static.queue != nil || q.polls() {
 		return outcome, false
 	}
-	return q.beginBroadcast(starts)
+	return q.beginBroadcast(starts, members)
+}
+
+// noteUnchecked lets the start of a push consumer that sends its filter with each pull be checked after its heartbeat.
+func (q *Pull) noteUnchecked() {
+	if starts := q.starts(); starts != nil && q.longPoll && !q.isLite() && q.svc.o.Consumers.Get(q.group.Name) == nil {
+		id, at := q.position()
+		starts.NoteUnchecked(q.group.Name, q.topic.Name, id, at, q.Millis)
+	}
 }
 
 // broadcastState returns nil unless a broadcasting consumer has just sent the pull. The members are nil if only a former
@@ -89,61 +98,47 @@ func (q *Pull) starter() string {
 	return q.group.Name
 }
 
-const (
-	awaitsHeartbeat = "this offset is checked after the consumer's next heartbeat"
-	awaitsReport    = "this offset is checked once the consumer can report its state"
-)
+const awaitsHeartbeat = "this offset is checked after the consumer's next heartbeat"
 
 // never is the start time of a consumer that is owed nothing before its offset.
 const never int64 = math.MaxInt64
 
-// reportedStart returns from when on a consumer is owed the messages of a queue: from its creation, if it has got none of
-// them. It may have the offset from another broker or connection, so only the client knows. The pull is parked to ask it.
-// A queue that it took after its start counts only if it is new to the consumer.
-func (q *Pull) reportedStart(id int32, isNew bool) (since int64, outcome pullOutcome, done bool) {
-	if q.relayed() {
-		if since = cmp.Or(q.Start.Since, never); isNew {
-			since = min(since, cmp.Or(q.Start.SinceIfNew, never))
+// reportedStart returns from when on a consumer is owed the messages of a queue, by its own account. The physical queue
+// tells whether it may only just have found the queue.
+func (q *Pull) reportedStart(pull clients.FirstPull, physical int32) (since int64, outcome pullOutcome, done bool) {
+	start, st, topic := q.Start, q.svc.o.Store, q.topic.Name
+	if !q.relayed() {
+		r, outcome, done := q.report()
+		if done {
+			return never, outcome, true
 		}
-		return max(since, q.svc.o.Clock.Millis()-clients.MaxDiscoveryMillis), outcome, false
-	} else if !q.hasReport {
-		return never, pullParked, q.askSender()
+		id, _ := q.position()
+		start = r.Start(id, pull)
 	}
-	r := clients.Reported(q.Conn, q.group.Name, q.topic.Name)
-	if r.Postponed {
-		_, outcome = q.refuse(codec.RespSubscriptionNotExist, awaitsReport, 0)
-		return never, outcome, true
+	switch since = cmp.Or(start.Since, never); {
+	case start.SinceIfNew == 0:
+	case !q.MayWait:
+		return never, pullWouldWait, true
+	case q.relayed() && pull.AtEnd, st.MaxOffset(topic, physical) <= 0,
+		st.StoreTimeOf(topic, physical, 0) >= min(pull.Horizon, start.SinceIfNew):
+		since = min(since, start.SinceIfNew)
 	}
-	if atStart, unread := r.Unread[id]; r.Started > 0 && unread && (atStart || isNew) {
-		return max(r.Started, q.svc.o.Clock.Millis()-clients.MaxDiscoveryMillis), outcome, false
-	}
-	return never, outcome, false
-}
-
-// askSender parks the pull until its consumer has reported its state, if the connection is the consumer's own.
-func (q *Pull) askSender() bool {
-	return !q.Header.Physical && q.Forwarded == 0 && q.awaitSubscription()
-}
-
-// isYoung reports whether a client may only just have found a queue. It may wait for the disk.
-func (svc *Service) isYoung(topic string, id int32) bool {
-	st := svc.o.Store
-	return st.MaxOffset(topic, id) <= 0 || st.StoreTimeOf(topic, id, 0) >= svc.o.Clock.Millis()-clients.MaxDiscoveryMillis
+	return since, outcome, false
 }
 
 // beginBroadcast leads a broadcasting consumer's first pull of a queue back to the first message since its start.
 // An answer can be lost, so the queue counts as begun only when a pull needs no correction.
-func (q *Pull) beginBroadcast(starts *clients.Starts) (outcome pullOutcome, done bool) {
+func (q *Pull) beginBroadcast(starts *clients.Starts, members *conn.Consumers) (outcome pullOutcome, done bool) {
 	st, group, topic, id := q.svc.o.Store, q.starter(), q.topic.Name, q.Header.QueueID
-	pull, first := starts.First(group, topic, id, q.requested)
+	pull, first := starts.First(group, topic, id, q.requested, q.Millis)
 	if !first {
 		return outcome, false
 	} else if !q.MayWait {
 		return pullWouldWait, true
 	}
-	since, lastSkipped := never, st.StoreTimeOf(topic, id, q.requested-1)
-	if lastSkipped >= q.svc.o.Clock.Millis()-clients.MaxDiscoveryMillis {
-		if since, outcome, done = q.reportedStart(id, q.svc.isYoung(topic, id)); done {
+	since, lastSkipped := never, st.StoreTimeOf(topic, id, pull.From-1)
+	if lastSkipped >= pull.Horizon || q.relayed() {
+		if since, outcome, done = q.reportedStart(pull, id); done {
 			return outcome, true
 		}
 	}
@@ -160,6 +155,7 @@ func (q *Pull) beginBroadcast(starts *clients.Starts) (outcome pullOutcome, done
 		return q.moveTo(start, store.GetNoMatchedMessage), true
 	}
 	starts.Begun(group, topic, id)
+	q.lacksOffset = q.relayed() || clients.SessionOf(q.Conn).SDK.Load() && members.Pushes()
 	return outcome, false
 }
 
@@ -174,16 +170,13 @@ func (q *Pull) beginStatic() (outcome pullOutcome, done bool) {
 		return outcome, false
 	}
 	svc, group, queue, id, end := q.svc, q.starter(), q.static.queue, q.asked.id, q.asked.offset
-	pull, first := starts.First(group, queue.Topic, id, end)
+	pull, first := starts.First(group, queue.Topic, id, end, q.Millis)
 	if !first {
 		return outcome, false
-	} else if q.relayed() && !q.MayWait {
-		return pullWouldWait, true
 	} else if q.relayed() {
 		pull.AtEnd = clients.SessionOf(q.Conn).AtEnd(queue.Topic, id, end)
 	}
-	isNew := pull.AtEnd || (q.hasReport || q.relayed()) && svc.isYoung(queue.Topic, queue.Head.QueueID)
-	since, outcome, done := q.reportedStart(id, isNew)
+	since, outcome, done := q.reportedStart(pull, queue.Head.QueueID)
 	if done {
 		return outcome, true
 	} else if pull.HeartbeatAt > 0 && pull.AtEnd {

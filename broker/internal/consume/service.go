@@ -66,7 +66,7 @@ type Options struct {
 	Cold          *coldctr.Control
 	Clients       interface {
 		ForgetIfClosed(c reactor.Conn)
-		AskSubscription(c reactor.Conn, group, topic string, version int64, done func()) bool
+		Ask(q clients.Question, done func()) bool
 	}
 	Delivery   *delivery.Service
 	Durable    *durable.Waiter

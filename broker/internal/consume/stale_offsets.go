@@ -254,12 +254,8 @@ func (q *Pull) checkStale(deleted *stale.Topic) (outcome pullOutcome, done bool)
 		own.FirstAt, own.Chosen = at, seeks || asked.Answered.Has(askedAt)
 		// Without a record, only the consumer can tell whether the query was its own.
 		if own.Chosen && !own.Resumed && deleted.Unknown() && (broadcasts || q.isLite() && q.mayBroadcast()) {
-			if !q.hasReport && q.askSender() {
-				return pullParked, true
-			}
-			r := clients.Reported(q.Conn, q.group.Name, topic)
-			if r.Postponed {
-				_, outcome = q.refuse(codec.RespSubscriptionNotExist, awaitsReport, 0)
+			r, outcome, done := q.report()
+			if done {
 				return outcome, true
 			}
 			own.Chosen = !q.Stored && !r.Resumes(askedID, askedAt, seeks)

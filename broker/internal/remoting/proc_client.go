@@ -2,6 +2,7 @@ package remoting
 
 import (
 	"cmp"
+	"errors"
 	"strconv"
 	"time"
 
@@ -138,31 +139,31 @@ func (p *clientProcessor) producers(_ *rpc.Request, h *codec.ProducerGroupReques
 	return jsonResult(p.clients.ProducerConnections(h.ProducerGroup))
 }
 
-// askTimeout bounds the time for which a pull waits for its client's subscriptions.
-const askTimeout = time.Second
-
 // SubscriptionAsker returns clients.Options.AskSubscriptions. The answers are parsed in a pool.
-func SubscriptionAsker(server *rpc.Server, pool *tasks.Pool,
-) func(reactor.Conn, string, string, func(*body.ConsumerRunningInfo)) {
-	return func(c reactor.Conn, group, clientID string, done func(*body.ConsumerRunningInfo)) {
+func SubscriptionAsker(server *rpc.Server, pool *tasks.Pool) clients.Asker {
+	return func(c reactor.Conn, group, clientID string, timeout time.Duration, done func(*body.ConsumerRunningInfo, bool)) {
 		req := codec.NewRequest(codec.ReqGetConsumerRunningInfo)
 		// Java's clients require a client id and ignore its value. The Go client refuses any but its own.
 		id := cmp.Or(clientID, "any")
 		codec.EncodeHeader(req, &codec.GetConsumerRunningInfoRequestHeader{ConsumerGroup: group, ClientID: id})
-		server.CallAsync(c, req, askTimeout, func(answer *codec.Command, err error) {
+		server.CallAsync(c, req, timeout, func(answer *codec.Command, err error) {
 			parse := func() {
 				var info body.ConsumerRunningInfo
 				if body.Decode(answer.Body, &info) != nil {
 					info.SubscriptionSet = nil
 				}
-				done(&info)
+				done(&info, false)
 			}
+			switch {
+			case errors.Is(err, rpc.ErrCallTimeout):
+				done(&body.ConsumerRunningInfo{}, true)
+			case err != nil, answer.Code == codec.RespSystemBusy, answer.Code == codec.RespSystemError && clientID == "":
+				done(nil, false)
+			case answer.Code != codec.RespSuccess:
+				done(&body.ConsumerRunningInfo{}, false)
 			// For 10 s after its first message, the Go client's statistics hold a NaN. It then sends the encoder's error.
-			if err == nil && (answer.Code == codec.RespSystemError && clientID == "" ||
-				answer.Code == codec.RespSuccess && len(answer.Body) == 0 && answer.Remark != "") {
-				done(nil)
-			} else if err != nil || answer.Code != codec.RespSuccess || !pool.Submit(parse) {
-				done(&body.ConsumerRunningInfo{})
+			case len(answer.Body) == 0 && answer.Remark != "", !pool.Submit(parse):
+				done(nil, false)
 			}
 		})
 	}

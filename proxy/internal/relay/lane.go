@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"errors"
 	"maps"
 	"runtime"
 	"sync/atomic"
@@ -9,6 +10,7 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/proxy/internal/upstream"
+	"skylark/reactor/rpc"
 )
 
 // redialPause keeps requests from hammering an address that has just refused.
@@ -100,7 +102,9 @@ func (l *lane) callClient(req *codec.Command) *codec.Command {
 		return nil
 	}
 	resp, err := s.server.rpc.Call(s.ctx, s.conn, &out, upstream.RequestTimeout)
-	if err != nil {
+	if errors.Is(err, rpc.ErrTooManyCalls) { // the broker must not take this for the client's answer
+		return codec.NewResponse(req, codec.RespSystemBusy, err.Error())
+	} else if err != nil {
 		return codec.NewResponse(req, codec.RespSystemError, err.Error())
 	}
 	return resp

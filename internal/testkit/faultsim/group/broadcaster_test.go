@@ -39,7 +39,9 @@ func newAudience(w *world, master *machine) *audience {
 	for i := range 2 + rnd.IntN(2) {
 		b := &broadcaster{world: w, session: connect(fmt.Sprint("member", i)), greets: i == 1, lite: i == 2,
 			got: map[slot]time.Time{}}
-		b.report = b.runningInfo
+		if b.report = b.runningInfo; w.seed%3 == uint64(i) {
+			b.report = b.lateRunningInfo
+		}
 		a.members, w.workloads = append(a.members, b), append(w.workloads, workload{b.session, b.step})
 	}
 	return a
@@ -200,6 +202,13 @@ func (b *broadcaster) runningInfo() *body.ConsumerRunningInfo {
 	return info
 }
 
+// lateRunningInfo is the report of a member on an overloaded machine.
+func (b *broadcaster) lateRunningInfo() *body.ConsumerRunningInfo {
+	info := b.runningInfo()
+	<-time.After(1200 * time.Millisecond)
+	return info
+}
+
 func (b *broadcaster) knownAt(m *machine) bool {
 	return b.registeredAt == m && time.Since(b.registeredSince) < 2*beatInterval && b.registeredOn.Err() == nil
 }
@@ -217,6 +226,7 @@ func (b *broadcaster) beat() {
 	}
 	conn, err := b.client.Conn(ctx, to.addr())
 	if err == nil && succeeded(b.call(request(codec.ReqHeartBeat, nil, &body.HeartbeatData{ClientID: b.name,
+		ProducerDataSet: []*body.ProducerData{{GroupName: codec.InnerProducerGroup}},
 		ConsumerDataSet: []*body.ConsumerData{{GroupName: broadcastGroup, ConsumeType: kind,
 			MessageModel: body.Broadcasting, ConsumeFromWhere: body.FromLastOffset,
 			SubscriptionDataSet: b.subscriptions()}}}), "heartbeat")) {

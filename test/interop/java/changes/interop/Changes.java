@@ -3,6 +3,7 @@ package interop;
 import org.apache.rocketmq.client.ClientConfig;
 import org.apache.rocketmq.client.consumer.*;
 import org.apache.rocketmq.client.consumer.listener.*;
+import org.apache.rocketmq.client.consumer.rebalance.AllocateMessageQueueAveragely;
 import org.apache.rocketmq.client.producer.DefaultMQProducer;
 import org.apache.rocketmq.common.consumer.ConsumeFromWhere;
 import org.apache.rocketmq.common.message.*;
@@ -20,6 +21,7 @@ public final class Changes {
 
     private static final DefaultMQProducer producer = new DefaultMQProducer("changes");
     private static final int REFRESH_MILLIS = 2000;
+    private static final int GET_CONSUMER_RUNNING_INFO = 307;
 
     /** The name of the topic and of the group. */
     private final String name;
@@ -31,9 +33,9 @@ public final class Changes {
     private DefaultMQPushConsumer push;
     private volatile boolean pulled;
 
-    private Changes(String kind, String change) {
+    private Changes(String kind, String name) {
         this.kind = kind;
-        name = kind + "-" + change;
+        this.name = name;
     }
 
     public static void main(String[] args) throws Exception {
@@ -55,10 +57,10 @@ public final class Changes {
                         "version", Changes::skippedHeartbeat,
                         "popped", Changes::retriesOfPop);
         for (String arg : args) {
-            String[] p = arg.split("-");
+            String[] p = arg.split("-"); // the kind, the change, and perhaps "slow"
             Callable<?> run =
                     () -> {
-                        changes.get(p[1]).run(new Changes(p[0], p[1]));
+                        changes.get(p[1]).run(new Changes(p[0], arg));
                         return null;
                     };
             runs.put(arg, pool.submit(run));
@@ -224,7 +226,7 @@ public final class Changes {
     /** Returns what stops the member. */
     private Runnable start(String tag) throws Exception {
         if (kind.startsWith("poll")) {
-            var c = new DefaultLitePullConsumer(name, new SecondQueueWatcher());
+            var c = new DefaultLitePullConsumer(name, new Hook());
             if (kind.endsWith("broadcast")) {
                 c.setMessageModel(Enum.valueOf(c.getMessageModel().getDeclaringClass(), "BROADCASTING"));
             }
@@ -238,7 +240,7 @@ public final class Changes {
             new Thread(loop).start();
             return c::shutdown;
         }
-        var c = push = new DefaultMQPushConsumer(name);
+        var c = push = new DefaultMQPushConsumer(name, new Hook(), new AllocateMessageQueueAveragely());
         configure(c, tag);
         c.subscribe(name, tag);
         if (kind.equals("broadcast")) { // the class has moved between the versions
@@ -256,12 +258,16 @@ public final class Changes {
         return c::shutdown;
     }
 
-    /** Sees the first pull of queue 1 that is answered. */
-    private final class SecondQueueWatcher implements RPCHook {
-        public void doBeforeRequest(String address, RemotingCommand request) {}
+    /** Sees the first pull of queue 1 that is answered, and delays the reports of a slow member. */
+    private final class Hook implements RPCHook {
+        public void doBeforeRequest(String address, RemotingCommand request) {
+            if (request.getCode() == GET_CONSUMER_RUNNING_INFO && name.endsWith("slow")) {
+                CompletableFuture.runAsync(() -> {}, CompletableFuture.delayedExecutor(3, TimeUnit.SECONDS)).join();
+            }
+        }
 
         public void doAfterResponse(String address, RemotingCommand request, RemotingCommand response) {
-            boolean placed = response.getCode() == 19 || response.getCode() == 20;
+            boolean placed = response != null && (response.getCode() == 19 || response.getCode() == 20);
             if (placed && "1".equals(request.getExtFields().get("queueId"))) pulling.countDown();
         }
     }

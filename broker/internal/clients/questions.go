@@ -1,0 +1,184 @@
+package clients
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"skylark/broker/conn"
+	"skylark/codec"
+	"skylark/codec/body"
+	"skylark/internal/clock"
+	"skylark/reactor"
+)
+
+// The broker asks a consumer for a Report when a pull needs a fact that no heartbeat has brought: its filter, or its start.
+//
+// Apache's Java and Go SDKs always answer, so their silence only means that they are slow. It must never make a broadcaster
+// skip messages. Other programs may ignore the question, and must be served all the same.
+
+const (
+	// shortTimeout bounds the wait for a client that may never answer.
+	shortTimeout = time.Second
+	// longTimeout bounds the wait for an SDK. It is shorter than the SDKs' long polls.
+	longTimeout = 14 * time.Second
+	// silentMillis is how long a client is not asked again after it has given no useful answer.
+	silentMillis = 30_000
+	// maxReports bounds the groups and topics of one connection that are remembered.
+	maxReports = 256
+	// goSDKVersion is in every request of Apache's Go SDK.
+	goSDKVersion = 317
+)
+
+// MayBeSDK reports whether a pull looks like one of Apache's Java or Go SDK. Only a heartbeat tells for certain.
+func MayBeSDK(req *codec.Command, h *codec.PullMessageHeader) bool {
+	return h.SuspendTimeoutMillis > longTimeout.Milliseconds() &&
+		(req.Language == codec.LanguageJava || isGoSDK(req.Language, req.Version))
+}
+
+func isGoSDK(language codec.LanguageCode, version int) bool {
+	return language == codec.LanguageGo && version == goSDKVersion
+}
+
+// isSDK knows Java's SDK by the producer that it starts for itself.
+func isSDK(cl conn.Client, hb *body.HeartbeatData) bool {
+	return isGoSDK(cl.Language, cl.Version) || slices.ContainsFunc(hb.ProducerDataSet, func(p *body.ProducerData) bool {
+		return p != nil && p.GroupName == codec.InnerProducerGroup
+	})
+}
+
+// Asker calls done once with a consumer's report, and does not wait. The report is nil if the client may soon give one, and
+// otherwise empty if it gives none.
+type Asker func(c reactor.Conn, group, clientID string, timeout time.Duration,
+	done func(info *body.ConsumerRunningInfo, timedOut bool))
+
+// Question describes the pull that needs a Report.
+type Question struct {
+	Conn         reactor.Conn
+	Group, Topic string
+	QueueID      int32
+	// Version is the oldest version of the subscription that will do.
+	Version  int64
+	MayBeSDK bool
+
+	millis int64 // when it arose
+	done   func()
+}
+
+// reports holds the answers of one connection.
+type reports struct {
+	mu    sync.Mutex
+	table map[groupTopic]*report
+}
+
+type groupTopic struct{ group, topic string }
+
+type report struct {
+	Report
+	waiting        []Question // not empty while the client is being asked
+	covered        int        // how many of them are older than the request that is under way
+	askFrom        int64      // steady ms
+	postponedUntil int64      // steady ms, or 0
+}
+
+// Reported returns what a client has answered when it was last asked.
+func Reported(c reactor.Conn, group, topic string) (last Report) {
+	if s := SessionOf(c); s != nil {
+		s.reports.mu.Lock()
+		defer s.reports.mu.Unlock()
+		if r := s.reports.table[groupTopic{group, topic}]; r != nil {
+			last = r.Report
+		}
+	}
+	return last
+}
+
+// Ask calls done when the client has answered or failed to. It does not wait. If it returns false, it has not asked.
+func (svc *Service) Ask(q Question, done func()) bool {
+	s := SessionOf(q.Conn)
+	if s == nil || svc.o.AskSubscriptions == nil {
+		return false
+	}
+	q.millis, q.done = svc.o.Clock.Millis(), done
+	r, first := s.reports.join(q, clock.Steady(svc.o.Clock))
+	if first {
+		svc.request(s, r, q)
+	}
+	return r != nil
+}
+
+func (svc *Service) request(s *Session, r *report, q Question) {
+	id, timeout, mayBroadcast := "", shortTimeout, true
+	if members := svc.members.Get(q.Group); members != nil {
+		id, mayBroadcast = members.IDOf(q.Conn), members.Broadcasting()
+	}
+	awaited := func() bool { return mayBroadcast && (q.MayBeSDK && s.ClientID.Load() == nil || s.SDK.Load()) }
+	if awaited() {
+		timeout = longTimeout
+	}
+	svc.o.AskSubscriptions(q.Conn, q.Group, id, timeout, func(info *body.ConsumerRunningInfo, timedOut bool) {
+		answer := Report{Postponed: true}
+		if info != nil && !(timedOut && awaited()) {
+			answer = svc.readReport(info, q)
+		}
+		answered, next := s.reports.settle(r, answer, mayBroadcast && s.SDK.Load(), clock.Steady(svc.o.Clock))
+		for _, a := range answered {
+			a.done()
+		}
+		if next != nil {
+			svc.request(s, r, *next)
+		}
+	})
+}
+
+func (rs *reports) join(q Question, now int64) (r *report, first bool) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	if rs.table == nil {
+		rs.table = map[groupTopic]*report{}
+	}
+	key := groupTopic{q.Group, q.Topic}
+	if rs.table[key] == nil && len(rs.table) < maxReports {
+		rs.table[key] = &report{askFrom: now}
+	}
+	if r = rs.table[key]; r == nil || now < r.askFrom || len(r.waiting) >= maxStarts {
+		return nil, false
+	}
+	r.waiting, r.covered = append(r.waiting, q), max(r.covered, 1)
+	return r, len(r.waiting) == 1
+}
+
+// settle stores an answer. If next is not nil, the client must be asked again: it may have taken that queue since.
+func (rs *reports) settle(r *report, answer Report, mustNotSkip bool, now int64) (answered []Question, next *Question) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	if answer.Postponed {
+		r.postponedUntil = cmp.Or(r.postponedUntil, now+HeartbeatWaitMillis)
+		answer.Postponed = now < r.postponedUntil
+		answer.overdue = !answer.Postponed && mustNotSkip
+	} else {
+		r.postponedUntil = 0
+	}
+	if answer.Sub == nil && !answer.Postponed {
+		r.askFrom = now + silentMillis
+	}
+	var open []Question
+	for i, q := range r.waiting {
+		if _, listed := answer.Stored[q.QueueID]; i < r.covered || listed || answer.Started == 0 {
+			answered = append(answered, q)
+		} else {
+			open, next = append(open, q), &q
+		}
+	}
+	answer.Sub = cmp.Or(answer.Sub, r.Sub) // an earlier one still holds for its version
+	// The first answer counts, since a push consumer stores the offset to which it is led.
+	if len(answer.Stored) == 0 || len(r.Stored) >= maxUnread {
+		answer.Stored = r.Stored
+	} else {
+		maps.Copy(answer.Stored, r.Stored)
+	}
+	r.Report, r.waiting, r.covered = answer, open, len(open)
+	return answered, next
+}
