@@ -37,11 +37,11 @@ type relayedStart struct {
 
 // AskStart reports whether a pull must not be forwarded yet, because a broadcasting consumer is being asked when it
 // started. It does not wait.
-func (svc *Service) AskStart(req *codec.Command, h *codec.PullMessageHeader, from reactor.Conn) (asking bool) {
+func (svc *Service) AskStart(h *codec.PullMessageHeader, from reactor.Conn, mayBeSDK bool) (asking bool) {
 	members, s := svc.members.Lookup(h.ConsumerGroup), SessionOf(from)
 	question := func() Question {
 		return Question{Conn: from, Group: string(h.ConsumerGroup), Topic: string(h.Topic), QueueID: h.QueueID,
-			Version: h.SubVersion, MayBeSDK: MayBeSDK(req, h)}
+			Version: h.SubVersion, MayBeSDK: mayBeSDK, Lite: h.SysFlag&codec.PullFlagLitePull != 0}
 	}
 	switch {
 	case s == nil, members != nil && !members.Broadcasting(), h.Physical, h.SysFlag&codec.PullFlagSuspend == 0,
@@ -50,11 +50,12 @@ func (svc *Service) AskStart(req *codec.Command, h *codec.PullMessageHeader, fro
 	case h.SysFlag&codec.PullFlagLitePull != 0:
 		return svc.askLiteStart(question())
 	case members == nil:
-		return false
-	case !members.Pushes(): // Java's other pull consumers choose their offsets, and would pass a refusal to the application
-		if c := members.Client(members.IDOf(from)); c == nil || c.Language != codec.LanguageGo {
-			return false
+		if mayBeSDK && h.SysFlag&codec.PullFlagSubscription != 0 {
+			NoteUnchecked(from, string(h.ConsumerGroup), string(h.Topic), h.QueueID, h.QueueOffset, svc.o.Clock.Millis())
 		}
+		return false
+	case choosesOffsets(members, from):
+		return false
 	}
 	st, q, at := s.starts(), question(), h.QueueOffset
 	queue := groupQueue{q.Group, q.Topic, q.QueueID}
@@ -74,7 +75,7 @@ func (svc *Service) AskStart(req *codec.Command, h *codec.PullMessageHeader, fro
 			st.relayed[queue] = start
 		}
 	}
-	if asking = svc.Ask(q, settle); !asking {
+	if asking = svc.Ask(q, settle) || Reported(from, q.Group, q.Topic).Postponed; !asking {
 		settle()
 	}
 	return asking
@@ -88,15 +89,12 @@ func (svc *Service) askLiteStart(q Question) (asking bool) {
 	p, e := putBounded(st.positions, groupQueue{group, topic, id}), st.endsOf(topic, id)
 	unplaced := e.askedAfter(max(p.served, p.forwarded))
 	p.firstPullAt = cmp.Or(p.firstPullAt, now)
-	mustAsk := unplaced && p.owedSince == 0 && !p.asked
+	needsReport, asked := unplaced && p.owedSince == 0, p.asked
 	st.mu.Unlock()
-	if mustAsk && svc.Ask(q, func() {
-		postponed := Reported(from, group, topic).Postponed
-		changeStarts(from, func(*Starts) { p.asked = !postponed })
-	}) {
+	report, answered := Reported(from, group, topic), func() { changeStarts(from, func(*Starts) { p.asked = true }) }
+	if needsReport && (!asked || report.Postponed) && (svc.Ask(q, answered) || Reported(from, group, topic).Postponed) {
 		return true
 	}
-	report := Reported(from, group, topic)
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	if p.start, p.hasNext = (Start{}), false; unplaced {

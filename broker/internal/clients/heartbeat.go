@@ -28,7 +28,7 @@ func (svc *Service) Heartbeat(cl conn.Client, hb *body.HeartbeatData) (resend bo
 	cl.ID, cl.LastUpdate = strings.Clone(hb.ClientID), svc.o.Clock.Millis()
 	defer svc.ForgetIfClosed(cl.Conn)
 	if s := SessionOf(cl.Conn); s != nil {
-		s.SDK.Store(isSDK(cl, hb))
+		s.sdk.Store(isSDKHeartbeat(cl, hb))
 		s.ClientID.Store(new(cl.ID))
 	}
 	// Java answers true to every V1 heartbeat: the client has sent its subscriptions and shall go on so.
@@ -220,19 +220,18 @@ func (svc *Service) noteBroadcastStart(cl conn.Client, cd *body.ConsumerData) {
 	if !ok {
 		return
 	}
-	members := svc.members.Get(cd.GroupName)
-	isMember := members != nil && members.Has(cl.Conn)
+	added := st.broadcasts(cd.GroupName)
 	for _, sd := range cd.SubscriptionDataSet {
 		if sd == nil || svc.o.Self.IsSlave() { // the client reads the new queues at the master
 			continue
 		}
-		when := subscribed{millis: cl.LastUpdate, pushes: cd.ConsumeType == body.ConsumePassively, added: isMember}
+		when := subscribed{millis: cl.LastUpdate, pushes: cd.ConsumeType == body.ConsumePassively, added: added}
 		if t := svc.o.Topics.Get(sd.Topic); t != nil {
 			when.queues = t.Config.ReadQueueNums
 		}
 		st.noteBroadcast(cd.GroupName, sd.Topic, when)
 	}
-	if isMember {
+	if cg := svc.members.Get(cd.GroupName); cg != nil && cg.Has(cl.Conn) {
 		return
 	}
 	begin := st.Begin.Load()
@@ -266,6 +265,7 @@ func (svc *Service) Unregister(c reactor.Conn, clientID, producerGroup, consumer
 			tell = svc.o.Locks.ReleaseClient(consumerGroup, clientID)
 		}
 		changeStarts(c, func(st *Starts) { st.forgetGroup(consumerGroup) })
+		forgetReports(c, consumerGroup)
 		svc.unregisterElsewhere(c, clientID, consumerGroup)
 		svc.members.Unregister(consumerGroup, c, svc.wantsNotice(consumerGroup))
 		svc.tellToRebalance(tell)

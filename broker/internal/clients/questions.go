@@ -33,23 +33,35 @@ const (
 )
 
 // MayBeSDK reports whether a pull looks like one of Apache's Java or Go SDK. Only a heartbeat tells for certain.
-func MayBeSDK(req *codec.Command, h *codec.PullMessageHeader) bool {
+func MayBeSDK(language codec.LanguageCode, version int, h *codec.PullMessageHeader) bool {
 	return h.SuspendTimeoutMillis > longTimeout.Milliseconds() &&
-		(req.Language == codec.LanguageJava || isGoSDK(req.Language, req.Version))
+		(language == codec.LanguageJava || isGoSDK(language, version))
 }
+
+// IsSDK goes by the client's heartbeat, and until then by MayBeSDK.
+func (s *Session) IsSDK(mayBe bool) bool { return mayBe && s.ClientID.Load() == nil || s.sdk.Load() }
 
 func isGoSDK(language codec.LanguageCode, version int) bool {
 	return language == codec.LanguageGo && version == goSDKVersion
 }
 
-// isSDK knows Java's SDK by the producer that it starts for itself.
-func isSDK(cl conn.Client, hb *body.HeartbeatData) bool {
+// isSDKHeartbeat knows Java's SDK by the producer that it starts for itself.
+func isSDKHeartbeat(cl conn.Client, hb *body.HeartbeatData) bool {
 	return isGoSDK(cl.Language, cl.Version) || slices.ContainsFunc(hb.ProducerDataSet, func(p *body.ProducerData) bool {
 		return p != nil && p.GroupName == codec.InnerProducerGroup
 	})
 }
 
-// Asker calls done once with a consumer's report, and does not wait. The report is nil if the client may soon give one, and
+// choosesOffsets reports whether a member that is no lite pull consumer passes offsets and refusals to its application.
+func choosesOffsets(members *conn.Consumers, c reactor.Conn) bool {
+	if members.Pushes() {
+		return false
+	}
+	client := members.Client(members.IDOf(c))
+	return client == nil || client.Language != codec.LanguageGo
+}
+
+// Asker calls done once with a consumer's report, and does not wait. The report is nil if the client may still give one, and
 // otherwise empty if it gives none.
 type Asker func(c reactor.Conn, group, clientID string, timeout time.Duration,
 	done func(info *body.ConsumerRunningInfo, timedOut bool))
@@ -60,11 +72,13 @@ type Question struct {
 	Group, Topic string
 	QueueID      int32
 	// Version is the oldest version of the subscription that will do.
-	Version  int64
-	MayBeSDK bool
+	Version        int64
+	MayBeSDK, Lite bool
 
-	millis int64 // when it arose
-	done   func()
+	millis   int64 // when it arose
+	awaited  bool
+	repeated bool
+	done     func()
 }
 
 // reports holds the answers of one connection.
@@ -78,7 +92,6 @@ type groupTopic struct{ group, topic string }
 type report struct {
 	Report
 	waiting        []Question // not empty while the client is being asked
-	covered        int        // how many of them are older than the request that is under way
 	askFrom        int64      // steady ms
 	postponedUntil int64      // steady ms, or 0
 }
@@ -95,13 +108,22 @@ func Reported(c reactor.Conn, group, topic string) (last Report) {
 	return last
 }
 
+// forgetReports lets a consumer that starts again on a connection be asked anew.
+func forgetReports(c reactor.Conn, group string) {
+	if s := SessionOf(c); s != nil {
+		s.reports.mu.Lock()
+		defer s.reports.mu.Unlock()
+		maps.DeleteFunc(s.reports.table, func(key groupTopic, r *report) bool { return key.group == group && len(r.waiting) == 0 })
+	}
+}
+
 // Ask calls done when the client has answered or failed to. It does not wait. If it returns false, it has not asked.
 func (svc *Service) Ask(q Question, done func()) bool {
 	s := SessionOf(q.Conn)
 	if s == nil || svc.o.AskSubscriptions == nil {
 		return false
 	}
-	q.millis, q.done = svc.o.Clock.Millis(), done
+	q.millis, q.awaited, q.done = svc.o.Clock.Millis(), svc.isAwaited(s, q), done
 	r, first := s.reports.join(q, clock.Steady(svc.o.Clock))
 	if first {
 		svc.request(s, r, q)
@@ -109,21 +131,28 @@ func (svc *Service) Ask(q Question, done func()) bool {
 	return r != nil
 }
 
+// isAwaited reports whether the client will answer, and could skip messages if it were served without that.
+func (svc *Service) isAwaited(s *Session, q Question) bool {
+	members := svc.members.Get(q.Group)
+	return s.IsSDK(q.MayBeSDK) && (members == nil || members.Broadcasting() && (q.Lite || !choosesOffsets(members, q.Conn)))
+}
+
 func (svc *Service) request(s *Session, r *report, q Question) {
-	id, timeout, mayBroadcast := "", shortTimeout, true
+	id, timeout := "", shortTimeout
 	if members := svc.members.Get(q.Group); members != nil {
-		id, mayBroadcast = members.IDOf(q.Conn), members.Broadcasting()
+		id = members.IDOf(q.Conn)
 	}
-	awaited := func() bool { return mayBroadcast && (q.MayBeSDK && s.ClientID.Load() == nil || s.SDK.Load()) }
-	if awaited() {
+	if q.awaited {
 		timeout = longTimeout
 	}
 	svc.o.AskSubscriptions(q.Conn, q.Group, id, timeout, func(info *body.ConsumerRunningInfo, timedOut bool) {
-		answer := Report{Postponed: true}
-		if info != nil && !(timedOut && awaited()) {
+		answer, awaited := Report{Postponed: true}, svc.isAwaited(s, q) // its heartbeat may have come meanwhile
+		if timedOut && !awaited {
+			answer = Report{hurried: true}
+		} else if info != nil {
 			answer = svc.readReport(info, q)
 		}
-		answered, next := s.reports.settle(r, answer, mayBroadcast && s.SDK.Load(), clock.Steady(svc.o.Clock))
+		answered, next := s.reports.settle(r, answer, awaited, clock.Steady(svc.o.Clock))
 		for _, a := range answered {
 			a.done()
 		}
@@ -143,33 +172,38 @@ func (rs *reports) join(q Question, now int64) (r *report, first bool) {
 	if rs.table[key] == nil && len(rs.table) < maxReports {
 		rs.table[key] = &report{askFrom: now}
 	}
-	if r = rs.table[key]; r == nil || now < r.askFrom || len(r.waiting) >= maxStarts {
+	if r = rs.table[key]; r == nil || now < r.askFrom && !(r.hurried && q.awaited) {
+		return nil, false
+	} else if len(r.waiting) >= maxStarts {
+		r.Postponed = true // until the answer that is under way
 		return nil, false
 	}
-	r.waiting, r.covered = append(r.waiting, q), max(r.covered, 1)
+	r.waiting = append(r.waiting, q)
 	return r, len(r.waiting) == 1
 }
 
-// settle stores an answer. If next is not nil, the client must be asked again: it may have taken that queue since.
-func (rs *reports) settle(r *report, answer Report, mustNotSkip bool, now int64) (answered []Question, next *Question) {
+// settle stores an answer. If next is not nil, the client must be asked again.
+func (rs *reports) settle(r *report, answer Report, awaited bool, now int64) (answered []Question, next *Question) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	if answer.Postponed {
 		r.postponedUntil = cmp.Or(r.postponedUntil, now+HeartbeatWaitMillis)
 		answer.Postponed = now < r.postponedUntil
-		answer.overdue = !answer.Postponed && mustNotSkip
+		answer.overdue = !answer.Postponed && awaited
 	} else {
 		r.postponedUntil = 0
 	}
-	if answer.Sub == nil && !answer.Postponed {
+	if r.askFrom = now; answer.Sub == nil && !answer.Postponed {
 		r.askFrom = now + silentMillis
 	}
 	var open []Question
-	for i, q := range r.waiting {
-		if _, listed := answer.Stored[q.QueueID]; i < r.covered || listed || answer.Started == 0 {
-			answered = append(answered, q)
-		} else {
+	for _, q := range r.waiting {
+		_, listed := answer.Stored[q.QueueID] // it may have taken the queue after it wrote the answer
+		if !q.repeated && (!listed && answer.Started > 0 || answer.hurried && q.awaited) {
+			q.repeated = true
 			open, next = append(open, q), &q
+		} else {
+			answered = append(answered, q)
 		}
 	}
 	answer.Sub = cmp.Or(answer.Sub, r.Sub) // an earlier one still holds for its version
@@ -179,6 +213,6 @@ func (rs *reports) settle(r *report, answer Report, mustNotSkip bool, now int64)
 	} else {
 		maps.Copy(answer.Stored, r.Stored)
 	}
-	r.Report, r.waiting, r.covered = answer, open, len(open)
+	r.Report, r.waiting = answer, open
 	return answered, next
 }

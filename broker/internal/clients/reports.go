@@ -45,6 +45,8 @@ type Report struct {
 	Postponed bool
 	// overdue says that an SDK has not answered in that time. It then gets all that it could be owed.
 	overdue bool
+	// hurried says that the client was not taken for an SDK, and has not answered in time. It may still prove to be one.
+	hurried bool
 }
 
 func (svc *Service) readReport(info *body.ConsumerRunningInfo, asked Question) Report {
@@ -103,7 +105,11 @@ func (r Report) Start(id int32, pull FirstPull) (s Start) {
 	if r.overdue {
 		return Start{Since: pull.Horizon}
 	}
-	if atStart, unread := r.Unread[id]; r.Started > 0 && (unread || pull.Unchecked) {
+	atStart, unread := r.Unread[id]
+	if pull.Unchecked && (pull.AtEnd || r.Started >= pull.Horizon) { // it may have read only what follows a gap
+		atStart, unread = true, true
+	}
+	if r.Started > 0 && unread {
 		if s.SinceIfNew = max(r.Started, pull.Horizon); atStart || pull.AtEnd && !pull.Added {
 			s.Since = s.SinceIfNew
 		}

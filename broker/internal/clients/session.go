@@ -33,8 +33,8 @@ type Session struct {
 	Starts atomic.Pointer[Starts]
 	// ClientID is that of the latest heartbeat, or nil.
 	ClientID atomic.Pointer[string]
-	// SDK says that a heartbeat has shown the client to be Apache's Java or Go SDK.
-	SDK atomic.Bool
+	// sdk says that a heartbeat has shown the client to be Apache's Java or Go SDK.
+	sdk atomic.Bool
 	// Unnamed is what it has pulled before a heartbeat named it.
 	Unnamed roster.Sender
 	// Caller sent the latest request, and Registrant the latest accepted heartbeat. Both are nil without access control.

@@ -60,6 +60,18 @@ func (s *Session) noteBroadcast(group, topic string, when subscribed) {
 	}
 }
 
+// broadcasts reports whether noteBroadcast was called for a group.
+func (s *Session) broadcasts(group string) bool {
+	st := s.lockStarts()
+	defer st.mu.Unlock()
+	for key := range st.broadcasts {
+		if key.group == group {
+			return true
+		}
+	}
+	return false
+}
+
 // ExpectBroadcast prepares for the first pulls of a broadcasting consumer whose heartbeat has not come on this connection.
 func ExpectBroadcast(c reactor.Conn) {
 	if s := SessionOf(c); s != nil {
@@ -100,13 +112,13 @@ func (st *Starts) First(group, topic string, id int32, at codec.QueueOffset, now
 }
 
 // NoteUnchecked records a pull of a group that has sent no heartbeat, in case it is the first one of a new broadcaster.
-func (st *Starts) NoteUnchecked(group, topic string, id int32, at codec.QueueOffset, now int64) {
-	st.mu.Lock()
-	defer st.mu.Unlock()
-	if e := st.endsOf(topic, id); e.askedAfter(0) && e.include(at) {
+func NoteUnchecked(c reactor.Conn, group, topic string, id int32, at codec.QueueOffset, now int64) {
+	changeStarts(c, func(st *Starts) {
 		p := putBounded(st.positions, groupQueue{group, topic, id})
-		p.firstPullAt, p.unchecked = cmp.Or(p.firstPullAt, now), cmp.Or(p.unchecked, at)
-	}
+		if p.firstPullAt == 0 {
+			p.firstPullAt, p.unchecked = now, at
+		}
+	})
 }
 
 // AtEnd is FirstPull.AtEnd for a client whose start is kept in RelayedStarts.

@@ -70,7 +70,7 @@ func (q *Pull) ask(w *heldPull) bool {
 	w.hasReport = true
 	id, _ := q.position()
 	return q.svc.o.Clients.Ask(clients.Question{Conn: q.Conn, Group: q.group.Name, Topic: q.topic.Name, QueueID: id,
-		Version: q.Header.SubVersion, MayBeSDK: q.MayBeSDK}, w.Wake)
+		Version: q.Header.SubVersion, MayBeSDK: q.MayBeSDK, Lite: q.isLite()}, w.Wake)
 }
 
 const awaitsReport = "this offset is checked once the consumer can report its state"
@@ -80,7 +80,7 @@ const awaitsReport = "this offset is checked once the consumer can report its st
 func (q *Pull) report() (r clients.Report, outcome pullOutcome, done bool) {
 	noRoom := false
 	if !q.hasReport && q.longPoll && !q.Header.Physical && q.Forwarded == 0 {
-		noRoom = true
+		noRoom = q.MayBeSDK // other clients may not pull again
 		if q.postpone(func(w *heldPull) bool { noRoom = false; return q.ask(w) }) {
 			return r, pullParked, true
 		}

@@ -2,8 +2,8 @@ package consume
 
 import (
 	"cmp"
+	"fmt"
 	"math"
-	"strconv"
 
 	"skylark/broker/conn"
 	"skylark/broker/internal/clients"
@@ -67,9 +67,10 @@ func (q *Pull) correctStart() (outcome pullOutcome, done bool) {
 
 // noteUnchecked lets the start of a push consumer that sends its filter with each pull be checked after its heartbeat.
 func (q *Pull) noteUnchecked() {
-	if starts := q.starts(); starts != nil && q.longPoll && !q.isLite() && q.svc.o.Consumers.Get(q.group.Name) == nil {
+	if q.MayBeSDK && q.Header.SysFlag&codec.PullFlagSubscription != 0 && q.Forwarded == 0 && !q.isLite() &&
+		q.svc.o.Consumers.Get(q.group.Name) == nil {
 		id, at := q.position()
-		starts.NoteUnchecked(q.group.Name, q.topic.Name, id, at, q.Millis)
+		clients.NoteUnchecked(q.Conn, q.group.Name, q.topic.Name, id, at, q.Millis)
 	}
 }
 
@@ -93,7 +94,7 @@ func (q *Pull) relayed() bool { return q.Start != clients.Start{} }
 // starter names the consumer in the Starts of its connection, which all clients of a former master share.
 func (q *Pull) starter() string {
 	if q.relayed() {
-		return q.group.Name + "@" + strconv.FormatUint(q.Forwarded, 10)
+		return fmt.Sprint(q.group.Name, "@", q.Forwarded, q.Start) // a consumer that starts again has another Start
 	}
 	return q.group.Name
 }
@@ -155,7 +156,7 @@ func (q *Pull) beginBroadcast(starts *clients.Starts, members *conn.Consumers) (
 		return q.moveTo(start, store.GetNoMatchedMessage), true
 	}
 	starts.Begun(group, topic, id)
-	q.lacksOffset = q.relayed() || clients.SessionOf(q.Conn).SDK.Load() && members.Pushes()
+	q.lacksOffset = q.relayed() || members.Pushes() && clients.SessionOf(q.Conn).IsSDK(q.MayBeSDK)
 	return outcome, false
 }
 
@@ -188,7 +189,8 @@ func (q *Pull) beginStatic() (outcome pullOutcome, done bool) {
 	}
 	peer := clients.Peer{Conn: q.Conn, Forwarded: q.Forwarded}
 	return q.answerStart(since, func(at codec.QueueOffset) codec.QueueOffset {
-		if at >= end {
+		if at >= pull.From {
+			at = end
 			starts.Begun(group, queue.Topic, id)
 		}
 		if pull.AtEnd { // else the offset may still be one of a deleted topic

@@ -68,7 +68,8 @@ func (s *Server) limit(r *rpc.Request) (remark string) {
 // divert reports whether a request was refused, or a gate has taken it.
 func (s *Server) divert(r *rpc.Request, gate *forward.Gate) bool {
 	if protocol.Is(r.Cmd.Code, protocol.Pull) && gate.On() {
-		if h := new(codec.PullMessageHeader); h.Decode(r.Cmd) == nil && s.o.Clients.AskStart(r.Cmd, h, r.Conn()) {
+		if h := new(codec.PullMessageHeader); h.Decode(r.Cmd) == nil &&
+			s.o.Clients.AskStart(h, r.Conn(), clients.MayBeSDK(r.Cmd.Language, r.Cmd.Version, h)) {
 			r.ReplyError(codec.RespServiceNotAvailable, "this consumer is being asked when it started; pull again")
 			return true
 		}

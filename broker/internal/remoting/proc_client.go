@@ -155,10 +155,8 @@ func SubscriptionAsker(server *rpc.Server, pool *tasks.Pool) clients.Asker {
 				done(&info, false)
 			}
 			switch {
-			case errors.Is(err, rpc.ErrCallTimeout):
-				done(&body.ConsumerRunningInfo{}, true)
 			case err != nil, answer.Code == codec.RespSystemBusy, answer.Code == codec.RespSystemError && clientID == "":
-				done(nil, false)
+				done(nil, errors.Is(err, rpc.ErrCallTimeout))
 			case answer.Code != codec.RespSuccess:
 				done(&body.ConsumerRunningInfo{}, false)
 			// For 10 s after its first message, the Go client's statistics hold a NaN. It then sends the encoder's error.

@@ -194,6 +194,40 @@ func TestSlowBroadcasterGetsAllSinceItsStart(t *testing.T) {
 		c.beat()
 		c.read(4)
 	}, "second", "first", "second")
+	runSlowJava(t, "read before its heartbeat, with an end from elsewhere", func(c *slowJava) {
+		c.sendsFilter = true
+		c.send("first")
+		c.send("second")
+		c.read(3)
+		c.beat()
+		c.read(4)
+	}, "second", "first", "second")
+	runSlowJava(t, "read all before its heartbeat", func(c *slowJava) {
+		c.sendsFilter = true
+		c.AskEnd()
+		c.send("first")
+		c.read(2)
+		c.beat()
+		c.read(3)
+	}, "first")
+	runSlowJava(t, "reconnected after a long run", func(c *slowJava) {
+		c.sendsFilter = true
+		Elapse(3 * time.Minute)
+		c.send("consumed")
+		c.send("next")
+		c.read(3)
+		c.beat()
+		c.read(4)
+	}, "next")
+	runSlowJava(t, "neither an answer nor a heartbeat", func(c *slowJava) {
+		c.lite, c.silentUntil = true, time.Now().Add(time.Hour)
+		c.send("first")
+		c.AskEnd()
+		for range 3 {
+			require.Equal(c.t, codec.RespSubscriptionNotExist, c.Do(c.request(0, 3)).Code)
+		}
+		c.read(3)
+	}, "early", "first")
 	runSlowJava(t, "started again on its connection", func(c *slowJava) {
 		c.beat()
 		c.read(2)

@@ -111,6 +111,9 @@ func TestEachForwardedBroadcasterIsLedBackToItsStart(t *testing.T) {
 			}
 			code, _ := pull(2099, 2)
 			require.Equal(t, codec.RespSuccess, code)
+			started = started.Add(time.Millisecond)
+			_, again := pull(2099, 5)
+			require.EqualValues(t, 2, again, "it has started again on its connection")
 			field = local.ExtForwardedSinceIfNew
 			_, next := pull(3000, 5)
 			require.EqualValues(t, 2, next)

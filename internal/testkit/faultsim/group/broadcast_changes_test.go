@@ -163,7 +163,7 @@ func TestBroadcasterIsForwardedOnceItHasToldItsStart(t *testing.T) {
 		next, b := a.mustHandOver(master), a.members[0]
 		a.publish(next, 0)
 		b.client.Drop(master.addr())
-		for _, want := range []bool{false, false, true} { // it has read the queue, so it is asked twice
+		for _, want := range []bool{false, true} {
 			b.master = master
 			b.beat()
 			b.master = master

@@ -40,7 +40,7 @@ func newAudience(w *world, master *machine) *audience {
 		b := &broadcaster{world: w, session: connect(fmt.Sprint("member", i)), greets: i == 1, lite: i == 2,
 			got: map[slot]time.Time{}}
 		if b.report = b.runningInfo; w.seed%3 == uint64(i) {
-			b.report = b.lateRunningInfo
+			b.reportDelay = 1200 * time.Millisecond
 		}
 		a.members, w.workloads = append(a.members, b), append(w.workloads, workload{b.session, b.step})
 	}
@@ -202,13 +202,6 @@ func (b *broadcaster) runningInfo() *body.ConsumerRunningInfo {
 	return info
 }
 
-// lateRunningInfo is the report of a member on an overloaded machine.
-func (b *broadcaster) lateRunningInfo() *body.ConsumerRunningInfo {
-	info := b.runningInfo()
-	<-time.After(1200 * time.Millisecond)
-	return info
-}
-
 func (b *broadcaster) knownAt(m *machine) bool {
 	return b.registeredAt == m && time.Since(b.registeredSince) < 2*beatInterval && b.registeredOn.Err() == nil
 }
@@ -277,6 +270,10 @@ func (b *broadcaster) pull(id int32, waitMillis int64) *codec.Command {
 			return end
 		}
 		sure(fmt.Sscan(end.Get("offset"), &h.QueueOffset))
+	}
+	// Before a heartbeat, only Java's real long poll makes a broker wait for a slow report. It does not park a first pull.
+	if to := b.route(); b.reportDelay > 0 && !b.knownAt(to) && (!q.hasOffset || !b.lite && q.reached == 0) {
+		req.Language, h.SuspendTimeoutMillis = codec.LanguageJava, 15_000
 	}
 	h.Encode(req)
 	return b.call(req, fmt.Sprint("pull ", slot{topic, id, h.QueueOffset}))

@@ -29,6 +29,8 @@ type session struct {
 	acknowledged chan struct{}
 	// report describes a consumer to a broker that asks. It may be nil.
 	report func() *body.ConsumerRunningInfo
+	// reportDelay is that of an overloaded machine.
+	reportDelay time.Duration
 }
 
 func (r *rig) newSession(on *machine, name string) *session {
@@ -47,10 +49,14 @@ func (r *rig) newSeededSession(on *machine, name string, user client.Credentials
 	return s
 }
 
-func (s *session) asked(_ *client.Conn, req *codec.Command) *codec.Command {
+func (s *session) asked(conn *client.Conn, req *codec.Command) *codec.Command {
 	if req.Code == codec.ReqGetConsumerRunningInfo && s.report != nil {
 		answer := codec.NewResponse(req, codec.RespSuccess, "")
 		answer.Body = sure(body.Encode(s.report()))
+		select {
+		case <-conn.Done():
+		case <-time.After(s.reportDelay):
+		}
 		return answer
 	}
 	if req.Code == codec.ReqCheckTransactionState {
