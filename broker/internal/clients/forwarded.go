@@ -50,7 +50,7 @@ func (svc *Service) AskStart(h *codec.PullMessageHeader, from reactor.Conn, mayB
 	case h.SysFlag&codec.PullFlagLitePull != 0:
 		return svc.askLiteStart(question())
 	case members == nil:
-		if mayBeSDK && h.SysFlag&codec.PullFlagSubscription != 0 {
+		if s.IsSDK(mayBeSDK, svc.o.Clock) && h.SysFlag&codec.PullFlagSubscription != 0 {
 			NoteUnchecked(from, string(h.ConsumerGroup), string(h.Topic), h.QueueID, h.QueueOffset, svc.o.Clock.Millis())
 		}
 		return false
@@ -114,7 +114,7 @@ func (st *Starts) relayedSince(queue groupQueue, at codec.QueueOffset) (_ Start,
 	defer st.mu.Unlock()
 	start, ok := st.relayed[queue]
 	if ok && (st.begun[queue] || start.at != at) {
-		start.Start, st.relayed[queue] = Start{}, relayedStart{}
+		start.Start, st.relayed[queue], st.begun[queue] = Start{}, relayedStart{}, true
 	}
 	return start.Start, ok || len(st.relayed) >= maxStarts
 }
@@ -131,6 +131,7 @@ func (s *Session) RelayedStarts() *Starts {
 	defer st.forwarded.mu.Unlock()
 	if len(st.forwarded.begun) >= maxStarts/2 { // the rest is for the pulls that are under way
 		clear(st.forwarded.begun)
+		st.forwarded.forgetful = true
 	}
 	return st.forwarded
 }

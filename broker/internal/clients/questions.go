@@ -38,8 +38,10 @@ func MayBeSDK(language codec.LanguageCode, version int, h *codec.PullMessageHead
 		(language == codec.LanguageJava || isGoSDK(language, version))
 }
 
-// IsSDK goes by the client's heartbeat, and until then by MayBeSDK.
-func (s *Session) IsSDK(mayBe bool) bool { return mayBe && s.ClientID.Load() == nil || s.sdk.Load() }
+// IsSDK goes by the client's heartbeat, and by MayBeSDK while the first one is still due. RocketMQ's proxy sends none.
+func (s *Session) IsSDK(mayBe bool, clk clock.Clock) bool {
+	return mayBe && s.ClientID.Load() == nil && clock.Steady(clk)-s.opened < HeartbeatWaitMillis || s.sdk.Load()
+}
 
 func isGoSDK(language codec.LanguageCode, version int) bool {
 	return language == codec.LanguageGo && version == goSDKVersion
@@ -92,6 +94,7 @@ type groupTopic struct{ group, topic string }
 type report struct {
 	Report
 	waiting        []Question // not empty while the client is being asked
+	outdated       bool       // the answer that is under way may be that of a consumer that has stopped
 	askFrom        int64      // steady ms
 	postponedUntil int64      // steady ms, or 0
 }
@@ -113,7 +116,13 @@ func forgetReports(c reactor.Conn, group string) {
 	if s := SessionOf(c); s != nil {
 		s.reports.mu.Lock()
 		defer s.reports.mu.Unlock()
-		maps.DeleteFunc(s.reports.table, func(key groupTopic, r *report) bool { return key.group == group && len(r.waiting) == 0 })
+		for key, r := range s.reports.table {
+			if key.group == group && len(r.waiting) == 0 {
+				delete(s.reports.table, key)
+			} else if key.group == group {
+				r.Report, r.outdated = Report{}, true
+			}
+		}
 	}
 }
 
@@ -134,7 +143,8 @@ func (svc *Service) Ask(q Question, done func()) bool {
 // isAwaited reports whether the client will answer, and could skip messages if it were served without that.
 func (svc *Service) isAwaited(s *Session, q Question) bool {
 	members := svc.members.Get(q.Group)
-	return s.IsSDK(q.MayBeSDK) && (members == nil || members.Broadcasting() && (q.Lite || !choosesOffsets(members, q.Conn)))
+	return s.IsSDK(q.MayBeSDK, svc.o.Clock) &&
+		(members == nil || members.Broadcasting() && (q.Lite || !choosesOffsets(members, q.Conn)))
 }
 
 func (svc *Service) request(s *Session, r *report, q Question) {
@@ -142,7 +152,7 @@ func (svc *Service) request(s *Session, r *report, q Question) {
 	if members := svc.members.Get(q.Group); members != nil {
 		id = members.IDOf(q.Conn)
 	}
-	if q.awaited {
+	if svc.isAwaited(s, q) {
 		timeout = longTimeout
 	}
 	svc.o.AskSubscriptions(q.Conn, q.Group, id, timeout, func(info *body.ConsumerRunningInfo, timedOut bool) {
@@ -186,7 +196,9 @@ func (rs *reports) join(q Question, now int64) (r *report, first bool) {
 func (rs *reports) settle(r *report, answer Report, awaited bool, now int64) (answered []Question, next *Question) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
-	if answer.Postponed {
+	if r.outdated {
+		answer, r.outdated, r.postponedUntil = Report{Postponed: true}, false, 0
+	} else if answer.Postponed {
 		r.postponedUntil = cmp.Or(r.postponedUntil, now+HeartbeatWaitMillis)
 		answer.Postponed = now < r.postponedUntil
 		answer.overdue = !answer.Postponed && awaited

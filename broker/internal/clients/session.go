@@ -7,6 +7,7 @@ import (
 	"skylark/broker/broadcast"
 	"skylark/broker/internal/roster"
 	"skylark/broker/stats"
+	"skylark/internal/clock"
 	"skylark/internal/linger"
 	"skylark/internal/shared/access"
 	"skylark/internal/shared/acl"
@@ -24,6 +25,7 @@ var (
 
 // Session is the broker's state for one connection.
 type Session struct {
+	opened int64 // steady ms
 	closed atomic.Bool
 	// toMaster is set if the broker was master when the connection was opened.
 	toMaster bool
@@ -76,7 +78,7 @@ func (svc *Service) Connect(c reactor.Conn) error {
 	if !svc.o.Self.Ready.Load() {
 		return errNotReady
 	}
-	s := &Session{toMaster: !svc.o.Self.IsSlave()}
+	s := &Session{opened: clock.Steady(svc.o.Clock), toMaster: !svc.o.Self.IsSlave()}
 	s.Begin.Store(&broadcast.Begin{})
 	c.SetContext(s)
 	svc.activity.connect.Add(1)

@@ -23,6 +23,7 @@ type Starts struct {
 	returns    map[returnKey]Return
 	relayed    map[groupQueue]relayedStart
 	forwarded  *Starts // see RelayedStarts
+	forgetful  bool    // begun has been cleared
 }
 
 const maxStarts = 2 * broadcast.MaxQueues
@@ -92,6 +93,8 @@ type FirstPull struct {
 	Unchecked bool
 	// Horizon is the earliest time in ms to which a report can lead it back. It stays the same while the pull is repeated.
 	Horizon int64
+	// MayHaveBegun says that the broker may have forgotten an earlier pull.
+	MayHaveBegun bool
 }
 
 // First describes a pull, unless the consumer has begun the queue. For a static topic, id and at are the logical ones.
@@ -108,7 +111,7 @@ func (st *Starts) First(group, topic string, id int32, at codec.QueueOffset, now
 	p := putBounded(st.positions, groupQueue{group, topic, id})
 	p.firstPullAt, at = cmp.Or(p.firstPullAt, now), min(at, cmp.Or(p.unchecked, at))
 	return FirstPull{HeartbeatAt: s.millis, AtEnd: ends.include(at) || ends.remote, NewQueue: id >= s.queues, Added: s.added,
-		From: at, Unchecked: p.unchecked > 0, Horizon: p.firstPullAt - maxDiscoveryMillis}, true
+		From: at, Unchecked: p.unchecked > 0, Horizon: p.firstPullAt - maxDiscoveryMillis, MayHaveBegun: st.forgetful}, true
 }
 
 // NoteUnchecked records a pull of a group that has sent no heartbeat, in case it is the first one of a new broadcaster.

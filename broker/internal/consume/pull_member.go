@@ -80,7 +80,7 @@ const awaitsReport = "this offset is checked once the consumer can report its st
 func (q *Pull) report() (r clients.Report, outcome pullOutcome, done bool) {
 	noRoom := false
 	if !q.hasReport && q.longPoll && !q.Header.Physical && q.Forwarded == 0 {
-		noRoom = q.MayBeSDK // other clients may not pull again
+		noRoom = q.fromSDK() // other clients may not pull again
 		if q.postpone(func(w *heldPull) bool { noRoom = false; return q.ask(w) }) {
 			return r, pullParked, true
 		}

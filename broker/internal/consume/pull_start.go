@@ -65,10 +65,12 @@ func (q *Pull) correctStart() (outcome pullOutcome, done bool) {
 	return q.beginBroadcast(starts, members)
 }
 
+func (q *Pull) fromSDK() bool { return clients.SessionOf(q.Conn).IsSDK(q.MayBeSDK, q.svc.o.Clock) }
+
 // noteUnchecked lets the start of a push consumer that sends its filter with each pull be checked after its heartbeat.
 func (q *Pull) noteUnchecked() {
-	if q.MayBeSDK && q.Header.SysFlag&codec.PullFlagSubscription != 0 && q.Forwarded == 0 && !q.isLite() &&
-		q.svc.o.Consumers.Get(q.group.Name) == nil {
+	if q.Header.SysFlag&codec.PullFlagSubscription != 0 && q.Forwarded == 0 && !q.isLite() &&
+		q.longPoll && q.fromSDK() && q.svc.o.Consumers.Get(q.group.Name) == nil {
 		id, at := q.position()
 		clients.NoteUnchecked(q.Conn, q.group.Name, q.topic.Name, id, at, q.Millis)
 	}
@@ -156,8 +158,13 @@ func (q *Pull) beginBroadcast(starts *clients.Starts, members *conn.Consumers) (
 		return q.moveTo(start, store.GetNoMatchedMessage), true
 	}
 	starts.Begun(group, topic, id)
-	q.lacksOffset = q.relayed() || members.Pushes() && clients.SessionOf(q.Conn).IsSDK(q.MayBeSDK)
+	q.noteLacksOffset(pull, members)
 	return outcome, false
+}
+
+// noteLacksOffset marks the first pull of a push consumer. The members are nil if a former master has relayed it.
+func (q *Pull) noteLacksOffset(pull clients.FirstPull, members *conn.Consumers) {
+	q.lacksOffset = !pull.MayHaveBegun && (members == nil || members.Pushes() && q.fromSDK())
 }
 
 // beginStatic is beginBroadcast for a logical queue, whose messages since the consumer's start may lie on the brokers that
@@ -166,7 +173,7 @@ func (q *Pull) beginStatic() (outcome pullOutcome, done bool) {
 	if q.first && q.polls() {
 		return q.placeLite()
 	}
-	starts, _ := q.broadcastState()
+	starts, members := q.broadcastState()
 	if starts == nil {
 		return outcome, false
 	}
@@ -185,6 +192,7 @@ func (q *Pull) beginStatic() (outcome pullOutcome, done bool) {
 	}
 	if since == never || end <= 0 {
 		starts.Begun(group, queue.Topic, id)
+		q.noteLacksOffset(pull, members)
 		return outcome, false
 	}
 	peer := clients.Peer{Conn: q.Conn, Forwarded: q.Forwarded}

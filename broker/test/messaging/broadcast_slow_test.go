@@ -3,6 +3,7 @@ package messaging_test
 import (
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -69,6 +70,10 @@ func (c *slowJava) greet(cd *body.ConsumerData) {
 
 func (c *slowJava) beat() { c.greet(c.consumer()) }
 
+func (c *slowJava) unregister() {
+	c.MustCall(codec.ReqUnregisterClient, &codec.UnregisterClientRequestHeader{ClientID: "c", ConsumerGroup: "g"}, nil)
+}
+
 // send stores a message, and lets a moment pass.
 func (c *slowJava) send(text string) { sendTagged(c.b, text); Elapse(time.Second) }
 
@@ -126,10 +131,11 @@ func runSlowJava(t *testing.T, name string, steps func(*slowJava), want ...strin
 				if b.CreateTopic("T", 2, 6); static {
 					require.Zero(t, b.Do(StaticRequest(t, "T", 1, 2, swapQueues)).Code)
 				}
-				c := &slowJava{Peer: b.Dial(), t: t, b: b, queues: map[int]body.ProcessQueueInfo{}}
+				c := &slowJava{t: t, b: b, queues: map[int]body.ProcessQueueInfo{}}
 				c.send("old")
 				Elapse(3 * time.Minute)
 				c.send("early")
+				c.Peer = b.Dial()
 				c.created, c.Serve = time.Now(), c.report
 				steps(c)
 				require.Equal(t, want, c.got)
@@ -212,26 +218,33 @@ func TestSlowBroadcasterGetsAllSinceItsStart(t *testing.T) {
 	}, "first")
 	runSlowJava(t, "reconnected after a long run", func(c *slowJava) {
 		c.sendsFilter = true
-		Elapse(3 * time.Minute)
+		c.created = c.created.Add(-3 * time.Minute)
 		c.send("consumed")
 		c.send("next")
 		c.read(3)
 		c.beat()
 		c.read(4)
 	}, "next")
-	runSlowJava(t, "neither an answer nor a heartbeat", func(c *slowJava) {
-		c.lite, c.silentUntil = true, time.Now().Add(time.Hour)
-		c.send("first")
-		c.AskEnd()
-		for range 3 {
-			require.Equal(c.t, codec.RespSubscriptionNotExist, c.Do(c.request(0, 3)).Code)
+	runSlowJava(t, "started again during a question", func(c *slowJava) {
+		var stopped atomic.Bool
+		c.Serve = func(req *codec.Command) *codec.Command {
+			if req.Code != codec.ReqGetConsumerRunningInfo || stopped.Swap(true) {
+				return c.report(req)
+			}
+			<-time.After(time.Second)
+			return codec.NewResponse(req, codec.RespSystemError, "The Consumer Group <g> not exist in this consumer")
 		}
-		c.read(3)
-	}, "early", "first")
+		c.beat()
+		pull := c.Begin(c.request(0, 2))
+		synctest.Wait()
+		c.unregister()
+		<-pull
+		c.beginLate()
+	}, "first", "second")
 	runSlowJava(t, "started again on its connection", func(c *slowJava) {
 		c.beat()
 		c.read(2)
-		c.MustCall(codec.ReqUnregisterClient, &codec.UnregisterClientRequestHeader{ClientID: "c", ConsumerGroup: "g"}, nil)
+		c.unregister()
 		c.beginLate()
 	}, "first", "second")
 }
@@ -256,5 +269,20 @@ func TestFirstPullOfBroadcasterIsAnsweredAtOnce(t *testing.T) {
 		require.Less(c.t, time.Since(c.created), time.Second)
 		c.read(2)
 		require.GreaterOrEqual(c.t, time.Since(c.created), 15*time.Second, "later pulls wait")
+	})
+}
+
+// RocketMQ's proxy passes the SDKs' pulls on, but neither their heartbeats nor the broker's questions.
+func TestConnectionWithoutHeartbeatsIsNotAwaited(t *testing.T) {
+	runSlowJava(t, "lite", func(c *slowJava) {
+		c.lite, c.silentUntil = true, time.Now().Add(time.Hour)
+		c.AskEnd() // a session opens with its first request
+		Elapse(time.Minute)
+		c.AskEnd()
+		began := time.Now()
+		answer, h := c.Pulled(c.Do(c.request(0, 2)))
+		require.Equal(c.t, codec.RespPullRetryImmediately, answer.Code)
+		require.EqualValues(c.t, 2, h.NextBeginOffset)
+		require.Less(c.t, time.Since(began), 2*time.Second)
 	})
 }
