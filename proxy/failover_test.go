@@ -151,3 +151,56 @@ func TestPollsAtAHungMasterEndWithoutMessages(t *testing.T) {
 	_, err = s.dial(p.RemotingAddr(), client.Options{}).send("b", "T", "")
 	require.NoError(t, err)
 }
+
+// Any answer would fix a lite pull consumer at an end that no master has checked. After an error, it asks for the end again.
+func TestFailoverMakesNewLiteConsumerAskForTheEndAgain(t *testing.T) {
+	t.Parallel()
+	s, arrived := newSystem(t, ""), make(chan struct{}, 2)
+	s.addMaster("b", func(_ *client.Conn, req *codec.Command) *codec.Command {
+		if req.Code == codec.ReqPullMessage {
+			arrived <- struct{}{}
+			return nil
+		} else if req.Code == codec.ReqCheckClientConfig {
+			return nil
+		}
+		return codec.NewResponse(req, codec.RespSuccess, "")
+	})
+	conn, err := s.admin.Conn(t.Context(), s.addProxy("").RemotingAddr())
+	require.NoError(t, err)
+	begin := func(req *codec.Command) <-chan int {
+		code := make(chan int, 1)
+		req.Set(codec.ExtBrokerName, "b")
+		_, err := conn.Go(req, func(resp *codec.Command, _ error) {
+			defer close(code)
+			if resp != nil {
+				code <- resp.Code
+			}
+		})
+		require.NoError(t, err)
+		return code
+	}
+	ask := func(code int, id int32) {
+		require.Zero(t, <-begin(protocol.NewRequest(code, &codec.TopicQueueRequestHeader{Topic: "T", QueueID: id})))
+	}
+	pull := func(id int32) <-chan int {
+		req := codec.NewRequest(codec.ReqPullMessage)
+		(&codec.PullMessageHeader{ConsumerGroup: []byte("G"), Topic: []byte("T"), QueueID: id, MaxMsgNums: 1,
+			SysFlag: codec.PullFlagLitePull | codec.PullFlagSuspend | codec.PullFlagSubscription, Subscription: []byte("*"),
+			SuspendTimeoutMillis: 20_000}).Encode(req)
+		return begin(req)
+	}
+	ask(codec.ReqGetMinOffset, 2)
+	for id := range int32(3) {
+		ask(codec.ReqGetMaxOffset, id)
+	}
+	interrupted, afterSeek := pull(1), pull(2)
+	<-arrived
+	<-arrived
+
+	s.addBroker("b", "")
+	assert.Equal(t, codec.RespServiceNotAvailable, <-interrupted)
+	assert.Equal(t, codec.RespPullNotFound, <-afterSeek, "an error would undo the seek")
+	assert.Equal(t, codec.RespServiceNotAvailable, <-pull(0), "the former master has answered its query")
+	ask(codec.ReqGetMaxOffset, 0)
+	assert.Equal(t, codec.RespPullRetryImmediately, <-pull(0))
+}

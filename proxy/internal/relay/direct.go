@@ -54,6 +54,9 @@ func (s *session) relayDirectly(r *request, t *turn, of *rpc.Turn) bool {
 	if broker == "" {
 		broker = s.cluster.OnlyBroker()
 	}
+	if s.ends.before(r, broker, false) != nil {
+		return false
+	}
 	if t.link == nil || t.link.lane.broker != broker {
 		if t.link = s.readyLink(broker); t.link == nil {
 			return false

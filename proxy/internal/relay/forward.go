@@ -23,7 +23,10 @@ func (s *session) forward(r *request) {
 			broker = brokers[0]
 		}
 	}
-	if broker != "" {
+	if r.askedOn = s.ends.before(r, broker, true); r.askedOn != nil {
+		s.relay(r, broker, r.finish)
+		return
+	} else if broker != "" {
 		r.notePoll(uptime())
 		s.relay(r, broker, func(resp *codec.Command, err error) { r.answered(broker, resp, err) })
 		return

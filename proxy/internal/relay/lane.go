@@ -62,6 +62,11 @@ func (l *lane) send(r *request, done func(*codec.Command, error)) {
 		done(nil, s.unreachable(r, l.broker, upstream.Refusal(err)))
 		return
 	}
+	if r.askedOn != nil && r.askedOn != k {
+		done(nil, errEndUnchecked)
+		return
+	}
+	s.ends.note(r, k)
 	// The client cannot see that this connection is new, and would stay unknown until its next heartbeat.
 	if reg := s.registration.Load(); l.current.Swap(k) != k && reg != nil && r.cmd.Code != codec.ReqHeartBeat {
 		ended := make(chan struct{}) // if it fails, the request itself reports why

@@ -33,6 +33,8 @@ type request struct {
 	ticket
 	cmd  *codec.Command
 	args any // the result of rule.parse
+	// askedOn is the link of the query for the end that a pull follows, or nil.
+	askedOn *link
 }
 
 // admit reports whether the memory budget has room for a request.

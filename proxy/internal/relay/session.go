@@ -34,6 +34,7 @@ type session struct {
 	dismissed sync.Once
 	users     access.Connection
 	routed    linger.Conn
+	ends      endQueries
 
 	// The event loop keeps these to save allocations.
 	lastCaller *access.Caller
