@@ -201,10 +201,9 @@ func (s *Service) Suspend(r *Receipt, topic, group string, queueID int32, at cod
 	return s.change(r, queueKey{topic, group, queueID}, at, invisible, true)
 }
 
-func (s *Service) change(r *Receipt, place queueKey, at codec.QueueOffset, invisible int64, suspend bool,
+func (s *Service) change(r *Receipt, k queueKey, at codec.QueueOffset, invisible int64, suspend bool,
 ) (popTime, newInvisible int64, end codec.PhyOffset, err error) {
-	topic, group, queueID := place.topic, place.group, place.queueID
-	if err := s.check(r, topic, queueID, at); err != nil {
+	if err := s.check(r, k.topic, k.queueID, at); err != nil {
 		return 0, 0, 0, err
 	}
 	t, err := s.serving()
@@ -212,18 +211,18 @@ func (s *Service) change(r *Receipt, place queueKey, at codec.QueueOffset, invis
 		return 0, 0, 0, err
 	}
 	if r.Orderly() {
-		visible, end, err := s.changeOrderly(r, place, at, invisible, suspend)
+		visible, end, err := s.changeOrderly(r, k, at, invisible, suspend)
 		if err != nil {
 			return 0, 0, 0, err
 		}
 		return r.PopTime, max(visible-r.PopTime, 0), end, nil
 	}
-	q, acting := s.queue(topic, group, queueID), s.acting.Load()
+	q, acting := s.queue(k), s.acting.Load()
 	if acting {
 		q.mu.Lock()
 		defer q.mu.Unlock()
 	}
-	old, err := s.lockReceipt(t, r, place)
+	old, err := s.lockReceipt(t, r, k)
 	if err != nil {
 		return 0, 0, 0, err
 	}
@@ -234,8 +233,8 @@ func (s *Service) change(r *Receipt, place queueKey, at codec.QueueOffset, invis
 	}
 	// Each receipt of a message has a time of its own, also when it is changed several times in a millisecond: records of
 	// check points and acks find each other by it.
-	ck := CheckPoint{BrokerName: s.o.BrokerName, Group: group, Diffs: []int32{0}, Invisible: invisible, Num: 1,
-		QueueID: queueID, StartOffset: at, Topic: topic, Unpacked: old.is(unpacked), Suspend: &suspend,
+	ck := CheckPoint{BrokerName: s.o.BrokerName, Group: k.group, Diffs: []int32{0}, Invisible: invisible, Num: 1,
+		QueueID: k.queueID, StartOffset: at, Topic: k.topic, Unpacked: old.is(unpacked), Suspend: &suspend,
 		PopTime: max(s.o.Clock.Millis(), r.PopTime+1)}
 	for old.d.find(at, ck.PopTime, 0) != nil {
 		ck.PopTime++
@@ -250,10 +249,10 @@ func (s *Service) change(r *Receipt, place queueKey, at codec.QueueOffset, invis
 	}
 	acked, err := s.putAck(old, []codec.QueueOffset{at}, false, old.popTime+old.invisible)
 	if err != nil {
-		s.o.Log.Warn("old receipt not ended, the message may come twice", "topic", topic, "group", group, "error", err)
+		s.o.Log.Warn("old receipt not ended, the message may come twice", "topic", k.topic, "group", k.group, "error", err)
 	} else {
 		old.d.settle(old.open, bit)
 	}
-	s.trace("invisible time changed", place, "receipt", r.String(), "popTime", ck.PopTime, "invisible", invisible, "error", err)
+	s.trace("invisible time changed", k, "receipt", r.String(), "popTime", ck.PopTime, "invisible", invisible, "error", err)
 	return ck.PopTime, invisible, max(end, acked), err
 }

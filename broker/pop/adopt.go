@@ -32,7 +32,7 @@ func (s *Service) AdoptCheckPoints(from, end codec.PhyOffset) {
 func (s *Service) adopt(from, end codec.PhyOffset, accept func(*logRecord, *CheckPoint) bool) {
 	reached, orders := map[*queue]codec.QueueOffset{}, map[*queue][]byte{}
 	at := func(k queueKey) (*queue, codec.QueueOffset) {
-		q := s.queue(k.topic, k.group, k.queueID) // which makes sure that a later reset is noted
+		q := s.queue(k) // which makes sure that a later reset is noted
 		if next, ok := reached[q]; ok {
 			return q, next
 		}

@@ -105,7 +105,7 @@ func TestAdoptionKeepsAReset(t *testing.T) {
 	f("a queue that the new master has served", func(h inheritance) codec.PhyOffset {
 		h.stateRecord()
 		h.popped(2)
-		h.queue("T", "g", 0).next = 2
+		h.queue(queueKey{"T", "g", 0}).next = 2
 		return 0
 	})
 }

@@ -142,7 +142,7 @@ func (s *Service) queueOf(k key, broker string) brokerQueue {
 	if broker == s.o.BrokerName {
 		broker = ""
 	}
-	return brokerQueue{queueKey{k.topic, k.group, k.queueID}, broker}
+	return brokerQueue{k.queueKey, broker}
 }
 
 // deadline converts the end of a period to the steady clock. If it began in the future, it begins now.

@@ -175,8 +175,7 @@ func (s *Service) tendKeyed(t *table) {
 		}
 	})
 	for _, k := range check {
-		q := s.queue(k.topic, k.group, k.queueID)
-		q.mu.Lock()
+		q := s.lockQueue(k)
 		if keyed, _ := s.checkKeyed(t, q, false); keyed { // after an error, the next turn tries again
 			s.trimKeyed(t, q)
 		}
@@ -264,8 +263,7 @@ func (s *Service) ackKeyed(r *Receipt, q *queue, offsets []codec.QueueOffset) (e
 
 // discountKeyed records that some messages of a pop may have reached no consumer.
 func (s *Service) discountKeyed(key queueKey, popTime int64, offsets []codec.QueueOffset) {
-	t, q, c := s.table.Load(), s.queue(key.topic, key.group, key.queueID), keyorder.Change{Op: keyorder.Discount}
-	q.mu.Lock()
+	t, q, c := s.table.Load(), s.lockQueue(key), keyorder.Change{Op: keyorder.Discount}
 	defer q.mu.Unlock()
 	t.withKeyed(key, func(k *keyorder.Queue) {
 		for _, at := range offsets {

@@ -10,8 +10,7 @@ import (
 
 // ackOrderly acknowledges messages of an orderly pop: the group's offset moves to the first that is not.
 func (s *Service) ackOrderly(r *Receipt, k queueKey, offsets []codec.QueueOffset) (end codec.PhyOffset, errs []error) {
-	q, free := s.queue(k.topic, k.group, k.queueID), false
-	q.mu.Lock()
+	q, free := s.lockQueue(k), false
 	if end, errs, free = s.ackKeyed(r, q, offsets); errs == nil {
 		for _, at := range offsets {
 			freed, err := s.commitOrderly(r, q, at)
@@ -76,8 +75,7 @@ func (s *Service) changeOrderly(r *Receipt, key queueKey, at codec.QueueOffset, 
 			s.wakeQueue(key)
 		}
 	}()
-	q := s.queue(key.topic, key.group, key.queueID)
-	q.mu.Lock()
+	q := s.lockQueue(key)
 	defer q.mu.Unlock()
 	if at < s.committed(key) {
 		return 0, 0, ErrSettled

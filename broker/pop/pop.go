@@ -207,8 +207,7 @@ func (s *Service) popTopic(resp *Response, set *Settings, topic string, r int) {
 // popQueue takes from one queue what the answer has room for.
 func (s *Service) popQueue(resp *Response, set *Settings, topic string, queueID int32) {
 	req := resp.req
-	q := s.queue(topic, req.Group, queueID)
-	q.mu.Lock()
+	q := s.lockQueue(queueKey{topic, req.Group, queueID})
 	defer q.mu.Unlock()
 	s.advance(q)
 	at := s.position(q, req, set)
@@ -380,7 +379,7 @@ func (s *Service) Position(topic, group string, queueID int32) (at codec.QueueOf
 	if !ok {
 		at = max(s.o.Store.MinOffset(topic, queueID), 0)
 	}
-	if q := s.peekQueue(topic, group, queueID); q != nil && !s.o.Offsets.HasReset(topic, group, queueID) {
+	if q := s.peekQueue(queueKey{topic, group, queueID}); q != nil && !s.o.Offsets.HasReset(topic, group, queueID) {
 		q.mu.Lock()
 		defer q.mu.Unlock()
 		at, ok = max(at, q.next), ok || q.next >= 0

@@ -37,7 +37,7 @@ type queue struct {
 // inflight counts the invisible messages of a queue.
 func (s *Service) inflight(k queueKey) (n int64) {
 	s.table.Load().with(k, func(d *deliveries) { n = d.messages })
-	if q := s.peekQueue(k.topic, k.group, k.queueID); q != nil {
+	if q := s.peekQueue(k); q != nil {
 		n += max(q.inflight.Load(), 0)
 	}
 	return n
@@ -50,8 +50,7 @@ type waiting struct {
 }
 
 // queue finds or makes the state of a queue.
-func (s *Service) queue(topic, group string, queueID int32) *queue {
-	k := queueKey{topic, group, queueID}
+func (s *Service) queue(k queueKey) *queue {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	q := s.queues[k]
@@ -63,11 +62,18 @@ func (s *Service) queue(topic, group string, queueID int32) *queue {
 	return q
 }
 
+// lockQueue is queue with q.mu taken.
+func (s *Service) lockQueue(k queueKey) *queue {
+	q := s.queue(k)
+	q.mu.Lock()
+	return q
+}
+
 // peekQueue is queue without making one.
-func (s *Service) peekQueue(topic, group string, queueID int32) *queue {
+func (s *Service) peekQueue(k queueKey) *queue {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.queues[queueKey{topic, group, queueID}]
+	return s.queues[k]
 }
 
 // later has the offset of a pop committed when it is time. Called with q.mu.
@@ -144,7 +150,7 @@ func (s *Service) setOffset(k queueKey, at codec.QueueOffset) {
 func (s *Service) Forget(match func(topic, group string) bool) {
 	s.table.Load().each(func(d *deliveries) {
 		if match(d.topic, d.group) {
-			s.queue(d.topic, d.group, d.queueID)
+			s.queue(d.queueKey)
 		}
 	})
 	s.mu.Lock()

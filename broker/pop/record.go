@@ -58,15 +58,12 @@ func (ck *CheckPoint) queue() queueKey { return queueKey{ck.Topic, ck.Group, ck.
 
 // key names a check point.
 type key struct {
-	topic, group string
-	queueID      int32
-	start        codec.QueueOffset
-	popTime      int64
+	queueKey
+	start   codec.QueueOffset
+	popTime int64
 }
 
-func (ck *CheckPoint) key() key {
-	return key{ck.Topic, ck.Group, ck.QueueID, ck.StartOffset, ck.PopTime}
-}
+func (ck *CheckPoint) key() key { return key{ck.queue(), ck.StartOffset, ck.PopTime} }
 
 // rePuts is how often the check point was put again (Java parseRePutTimes).
 func (ck *CheckPoint) rePuts() int {
@@ -92,7 +89,9 @@ type ackRecord struct {
 	Topic       string              `json:"t,omitnull"`
 }
 
-func (a *ackRecord) key() key { return key{a.Topic, a.Group, a.QueueID, a.StartOffset, a.PopTime} }
+func (a *ackRecord) key() key {
+	return key{queueKey{a.Topic, a.Group, a.QueueID}, a.StartOffset, a.PopTime}
+}
 
 // The bodies are written by hand: there is one for each message that is acknowledged, and reflection takes ten times as
 // long. A test compares them with what fastjson writes.

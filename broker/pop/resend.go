@@ -54,7 +54,7 @@ func (s *Service) PoppedLately(topic, group string) bool {
 		return true
 	}
 	for id := range s.o.TopicQueues(topic) {
-		if q := s.peekQueue(topic, group, id); q != nil && s.steady()-q.used.Load() < idleBeforeMove.Milliseconds() {
+		if q := s.peekQueue(queueKey{topic, group, id}); q != nil && s.steady()-q.used.Load() < idleBeforeMove.Milliseconds() {
 			return true
 		}
 	}
@@ -62,8 +62,7 @@ func (s *Service) PoppedLately(topic, group string) bool {
 }
 
 func (s *Service) moveRetries(k queueKey, topic string) (more bool, err error) {
-	q, set := s.queue(k.topic, k.group, k.queueID), s.o.Settings()
-	q.mu.Lock()
+	set, q := s.o.Settings(), s.lockQueue(k)
 	defer q.mu.Unlock()
 	from := s.position(q, &Request{}, &set)
 	next, err := s.EachRetry(GroupQueue{k.topic, k.group, k.queueID}, from, entriesPerRead, func(rec *codec.Record) error {
@@ -107,8 +106,7 @@ func (s *Service) EachRetry(q GroupQueue, from codec.QueueOffset, most int, visi
 
 // FinishRetries moves a group to an offset of a retry queue, unless it is further.
 func (s *Service) FinishRetries(k GroupQueue, next codec.QueueOffset) {
-	q, set := s.queue(k.Topic, k.Group, k.QueueID), s.o.Settings()
-	q.mu.Lock()
+	set, q := s.o.Settings(), s.lockQueue(queueKey{k.Topic, k.Group, k.QueueID})
 	defer q.mu.Unlock()
 	s.skip(q, &Request{}, s.position(q, &Request{}, &set), next)
 }

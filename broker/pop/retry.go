@@ -110,7 +110,7 @@ func (s *Service) retry(ck *CheckPoint, rec *codec.Record, source codec.PhyOffse
 			s.count(event, ck.Group, normal)
 		}
 	}
-	s.trace("returned", queueKey{ck.Topic, ck.Group, ck.QueueID}, "offset", int64(rec.QueueOffset), "popTime", ck.PopTime,
+	s.trace("returned", ck.queue(), "offset", int64(rec.QueueOffset), "popTime", ck.PopTime,
 		"to", m.Topic, "times", m.ReconsumeTimes, "error", err)
 	return err
 }
@@ -120,8 +120,7 @@ func (s *Service) beginRetries(k queueKey) {
 	if _, ok := s.o.Offsets.Query(k.group, k.topic, k.queueID); ok {
 		return
 	}
-	q := s.queue(k.topic, k.group, k.queueID)
-	q.mu.Lock()
+	q := s.lockQueue(k)
 	defer q.mu.Unlock()
 	s.position(q, &Request{}, &Settings{})
 }

@@ -203,10 +203,10 @@ func (s *Service) Load() error {
 
 // Moved tells that an operator has set a group's offset.
 func (s *Service) Moved(topic, group string, queueID int32, _ codec.QueueOffset) {
-	defer s.wakeQueue(queueKey{topic, group, queueID})
-	if s.Pops(topic, group, queueID) || s.table.Load().withKeyed(queueKey{topic, group, queueID}, nil) {
-		q := s.queue(topic, group, queueID)
-		q.mu.Lock()
+	k := queueKey{topic, group, queueID}
+	defer s.wakeQueue(k)
+	if s.peekQueue(k) != nil || s.table.Load().withKeyed(k, nil) {
+		q := s.lockQueue(k)
 		defer q.mu.Unlock()
 		if keyed, _ := s.checkKeyed(s.table.Load(), q, true); !keyed { // else a pop has taken the reset already
 			s.noteMove(q, noteReset)

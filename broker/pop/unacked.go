@@ -95,5 +95,5 @@ func (s *Service) eachOpen(group string, visit func(queueKey, []codec.QueueOffse
 
 // Pops reports whether a group has popped a queue lately.
 func (s *Service) Pops(topic, group string, queueID int32) bool {
-	return s.peekQueue(topic, group, queueID) != nil
+	return s.peekQueue(queueKey{topic, group, queueID}) != nil
 }
