@@ -191,9 +191,6 @@ func (s *Service) applyCheckPoint(t *table, r *logRecord, ck *CheckPoint, applie
 }
 
 func (t *table) noteRevived(e entry) {
-	if t.revived == nil {
-		t.revived = map[int32][]entry{}
-	}
 	t.revived[e.reviveQID] = append(t.revived[e.reviveQID], e)
 }
 

@@ -50,7 +50,7 @@ func (s *Service) RuntimeInfo(into map[string]string) {
 	s.mu.Lock()
 	inflight := int64(0)
 	for _, q := range s.queues {
-		inflight += max(q.inflight.Load(), 0)
+		inflight += q.inflight.Load()
 	}
 	s.mu.Unlock()
 	s.table.Load().each(func(d *deliveries) { inflight += d.messages })

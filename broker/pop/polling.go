@@ -234,10 +234,9 @@ func (p *Polling) collect(match func(*Waiter) bool) (out []*Waiter) {
 	defer p.mu.Unlock()
 	for k, byQueue := range p.pairs {
 		for id, list := range byQueue {
-			for i := len(list) - 1; i >= 0; i-- {
-				if match(list[i]) {
+			for i, w := range slices.Backward(list) { // a removal moves only those behind it
+				if match(w) {
 					out = append(out, p.removeAt(k, id, i))
-					list = p.pairs[k][id]
 				}
 			}
 		}

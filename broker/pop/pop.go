@@ -303,7 +303,6 @@ func (s *Service) skip(q *queue, req *Request, at, next codec.QueueOffset) {
 		s.commit(q, next)
 	default:
 		s.later(q, waiting{next: next})
-		s.advance(q)
 	}
 }
 

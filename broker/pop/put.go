@@ -27,7 +27,7 @@ func (s *Service) checkPoint(resp *Response, set *Settings, q *queue, pick *sele
 		w.entry = entry{d, e}
 	}
 	s.later(q, w)
-	if s.advance(q); !inMemory && q.unnoted && q.noted == ck.StartOffset { // the check point tells of this move
+	if !inMemory && q.unnoted && q.noted == ck.StartOffset { // the check point tells of this move
 		q.noted = ck.offset(int(ck.Num)-1) + 1
 		q.unnoted = q.noted < w.next
 	}

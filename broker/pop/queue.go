@@ -38,7 +38,7 @@ type queue struct {
 func (s *Service) inflight(k queueKey) (n int64) {
 	s.table.Load().with(k, func(d *deliveries) { n = d.messages })
 	if q := s.peekQueue(k); q != nil {
-		n += max(q.inflight.Load(), 0)
+		n += q.inflight.Load()
 	}
 	return n
 }
@@ -76,11 +76,12 @@ func (s *Service) peekQueue(k queueKey) *queue {
 	return s.queues[k]
 }
 
-// later has the offset of a pop committed when it is time. Called with q.mu.
+// later has the offset of a pop committed when it is time, which may be now. Called with q.mu.
 func (s *Service) later(q *queue, w waiting) {
 	q.next = w.next
 	q.wait = append(q.wait, w)
 	s.activate(q)
+	s.advance(q)
 }
 
 // activate has advanceAll look at a queue.
@@ -101,13 +102,9 @@ func (s *Service) advance(q *queue) {
 		at = w.next
 	}
 	q.wait = append(q.wait[:0], q.wait[n:]...)
-	if at < 0 || s.o.Offsets.HasReset(q.topic, q.group, q.queueID) {
-		return
+	if at >= 0 && !s.o.Offsets.HasReset(q.topic, q.group, q.queueID) && s.committed(q.queueKey) < at {
+		s.commit(q, at) // nobody else has moved it on
 	}
-	if now, ok := s.o.Offsets.Query(q.group, q.topic, q.queueID); ok && now >= at {
-		return // somebody moved it on
-	}
-	s.commit(q, at)
 }
 
 // safe tells whether a check point is settled or written.
@@ -201,10 +198,8 @@ func (s *Service) sweep() {
 		if q.used.Load() > limit || !q.mu.TryLock() { // a pop takes the two locks in the other order
 			continue
 		}
-		if len(q.wait) == 0 && q.inflight.Load() <= 0 {
-			if at, ok := s.o.Offsets.Query(k.group, k.topic, k.queueID); q.next < 0 || ok && at >= q.next {
-				delete(s.queues, k)
-			}
+		if len(q.wait) == 0 && q.inflight.Load() == 0 && s.committed(k) >= q.next {
+			delete(s.queues, k)
 		}
 		q.mu.Unlock()
 	}

@@ -63,9 +63,6 @@ func (s *Service) retry(ck *CheckPoint, rec *codec.Record, source codec.PhyOffse
 	if !codec.IsRetryTopic(ck.Topic) {
 		m.Topic = s.RetryTopics(ck.Topic, ck.Group)[0]
 	}
-	if n := len(m.Properties); n > 0 && m.Properties[n-1] != codec.PropValueSeparator {
-		m.Properties = append(m.Properties, codec.PropValueSeparator)
-	}
 	if _, ok := codec.LookupProperty(m.Properties, codec.PropFirstPopTime); !ok || failures == 0 {
 		m.Properties = codec.RemoveProperty(nil, m.Properties, codec.PropFirstPopTime)
 		m.Properties = codec.AppendProperty(m.Properties, codec.PropFirstPopTime, strconv.FormatInt(ck.PopTime, 10))
@@ -117,7 +114,7 @@ func (s *Service) retry(ck *CheckPoint, rec *codec.Record, source codec.PhyOffse
 
 // beginRetries gives a group an offset in its retry queue, as Java does. That makes the queue part of the group's lag.
 func (s *Service) beginRetries(k queueKey) {
-	if _, ok := s.o.Offsets.Query(k.group, k.topic, k.queueID); ok {
+	if s.committed(k) >= 0 {
 		return
 	}
 	q := s.lockQueue(k)

@@ -207,8 +207,7 @@ func (s *Service) retryLimit(ck *CheckPoint) (limit int32, exists bool) {
 	if limit, ok := s.o.RetryLimit(ck.Group); ok {
 		return limit, true
 	}
-	_, exists = s.o.Offsets.Query(ck.Group, ck.Topic, ck.QueueID)
-	return strangerLimit, exists
+	return strangerLimit, s.committed(ck.queue()) >= 0
 }
 
 // rePut writes a check point for a message that could not be returned.

@@ -36,7 +36,7 @@ type table struct {
 
 func newTable() *table {
 	return &table{queues: map[brokerQueue]*deliveries{}, keyed: map[*deliveries]bool{},
-		reader: reader{last: -1, ownFrom: math.MaxInt64}}
+		reader: reader{last: -1, ownFrom: math.MaxInt64, revived: map[int32][]entry{}}}
 }
 
 // brokerQueue names a group's queue. broker is empty, except in what the acting master of another broker has sent here.
