@@ -93,7 +93,10 @@ func (s *Service) follow(t *table) error {
 		t.timerTime = now
 	}
 	if !t.serving.Load() {
-		s.dropRevived(t)
+		// Settle the check points that the revive offsets have passed. RocketMQ records its returns in no other way.
+		for id := range t.revived {
+			t.firstRevived(id, s.reviveOffset(id))
+		}
 	}
 	return nil
 }
@@ -217,13 +220,6 @@ func (s *Service) applyAck(t *table, r *logRecord, a *ackRecord) {
 	}
 	for _, at := range a.Offsets {
 		d.settle(e, e.bit(at))
-	}
-}
-
-// dropRevived settles the check points that the revive offsets have passed. RocketMQ records its returns in no other way.
-func (s *Service) dropRevived(t *table) {
-	for id := range t.revived {
-		t.firstRevived(id, s.reviveOffset(id))
 	}
 }
 

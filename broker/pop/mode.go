@@ -53,7 +53,7 @@ func (m *ModeManager) Set(mode *body.SetMessageRequestModeRequestBody) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	next := copyModes(m.table)
-	next.set(mode.Topic, mode.ConsumerGroup, mode)
+	nested.Inner(next, mode.Topic)[mode.ConsumerGroup] = mode
 	return m.replace(next)
 }
 
@@ -88,17 +88,13 @@ func (m *ModeManager) Follow(w *body.MessageRequestModeSerializeWrapper) error {
 // modes are by topic and group.
 type modes map[string]map[string]*body.SetMessageRequestModeRequestBody
 
-func (t modes) set(topic, group string, mode *body.SetMessageRequestModeRequestBody) {
-	nested.Inner(t, topic)[group] = mode
-}
-
 // copyModes leaves out those that are nil.
 func copyModes(t modes) modes {
 	out := modes{}
 	for topic, groups := range t {
 		for group, mode := range groups {
 			if mode != nil {
-				out.set(topic, group, mode)
+				nested.Inner(out, topic)[group] = mode
 			}
 		}
 	}

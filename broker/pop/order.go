@@ -37,12 +37,6 @@ type orderTable struct {
 // attempt names one receive of a client, which repeats it under the same id if it got no response.
 type attempt struct{ group, id string }
 
-func (t *orderTable) init(s *Service) {
-	t.attempts = map[attempt][]queueKey{}
-	t.s, t.table, t.timers = s, map[queueKey]*orderInfo{}, map[queueKey]clock.Timer{}
-	t.skew = s.skew()
-}
-
 func tableKey(k queueKey) string { return k.topic + codec.TopicGroupSeparator + k.group }
 
 // load reads the file.

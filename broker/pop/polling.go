@@ -46,16 +46,9 @@ type Polling struct {
 	closed bool
 }
 
-func (p *Polling) init(ck clock.Clock, settings func() Settings) {
-	p.clock, p.settings = ck, settings
-	p.pairs, p.topics = map[pair]map[int32][]*Waiter{}, map[string][]pair{}
-}
-
 // NewPolling makes a table of its own, for those who wait for messages without taking them.
 func NewPolling(ck clock.Clock, settings func() Settings) *Polling {
-	p := &Polling{}
-	p.init(ck, settings)
-	return p
+	return &Polling{clock: ck, settings: settings, pairs: map[pair]map[int32][]*Waiter{}, topics: map[string][]pair{}}
 }
 
 // names are the topics whose messages concern a pair.

@@ -17,9 +17,7 @@ var errHidden = errors.New("pop: the message is behind its topic's horizon")
 
 // giveBack puts a message into the group's retry topic, or to the dead letters. The check point was valid when the log
 // ended at source.
-func (r *ReviveService) giveBack(ck *CheckPoint, source codec.PhyOffset, at codec.QueueOffset, limit int32,
-	id returnOf) error {
-	s := r.s
+func (s *Service) giveBack(ck *CheckPoint, source codec.PhyOffset, at codec.QueueOffset, limit int32, id returnOf) error {
 	raw, err := s.original(ck, at)
 	if errors.Is(err, errHidden) {
 		return nil

@@ -46,10 +46,6 @@ type ReviveService struct {
 	passed        reviveOffsets
 }
 
-func (r *ReviveService) init(s *Service) {
-	r.s, r.stop, r.returning = s, make(chan struct{}), make(chan struct{}, 1)
-}
-
 func (r *ReviveService) start() {
 	r.swept, r.turned = r.s.o.Clock.Now(), r.s.o.Clock.Now()
 	r.done.Go(func() { clock.Every(r.s.o.Clock.NewTicker(tick), r.stop, r.turn) })
@@ -158,7 +154,7 @@ func (r *ReviveService) revive(e entry, ck *CheckPoint, drop bool, earlier *earl
 	for _, at := range e.offsets(^uint32(ck.BitMap)) {
 		err := errNotHere
 		if !drop && topic {
-			err = r.giveBack(ck, e.phy, at, limit, returnOf{recmark.Returned(e.phy, bits.TrailingZeros32(e.bit(at))), earlier})
+			err = s.giveBack(ck, e.phy, at, limit, returnOf{recmark.Returned(e.phy, bits.TrailingZeros32(e.bit(at))), earlier})
 		}
 		if !drop && err != nil {
 			s.o.Log.Warn("message not returned", "topic", ck.Topic, "group", ck.Group, "queueId", ck.QueueID, "offset",

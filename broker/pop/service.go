@@ -142,8 +142,8 @@ type Service struct {
 	saver       saver
 	buffered    atomic.Int64
 	order       orderTable
-	polling     Polling
-	watchers    Polling
+	polling     *Polling
+	watchers    *Polling
 	revive      ReviveService
 	acting      atomic.Bool
 
@@ -187,10 +187,10 @@ func New(o Options) *Service {
 		}
 	}
 	s.table.Store(newTable())
-	s.order.init(s)
-	s.polling.init(o.Clock, o.Settings)
-	s.watchers.init(o.Clock, o.Settings)
-	s.revive.init(s)
+	s.polling, s.watchers = NewPolling(o.Clock, o.Settings), NewPolling(o.Clock, o.Settings)
+	s.order = orderTable{s: s, skew: s.skew(), table: map[queueKey]*orderInfo{}, attempts: map[attempt][]queueKey{},
+		timers: map[queueKey]clock.Timer{}}
+	s.revive = ReviveService{s: s, stop: make(chan struct{}), returning: make(chan struct{}, 1)}
 	return s
 }
 
@@ -241,10 +241,10 @@ func (s *Service) Save() error {
 }
 
 // Polling are the requests that wait for messages.
-func (s *Service) Polling() *Polling { return &s.polling }
+func (s *Service) Polling() *Polling { return s.polling }
 
 // Watchers are the requests that wait for messages without taking them.
-func (s *Service) Watchers() *Polling { return &s.watchers }
+func (s *Service) Watchers() *Polling { return s.watchers }
 
 // ReviveTopic is the name of the topic with check points and acks.
 func (s *Service) ReviveTopic() string { return s.reviveTopic }

@@ -9,27 +9,26 @@ import (
 	"skylark/codec/body"
 	"skylark/codec/fastjson"
 	"skylark/internal/lightname"
+	"skylark/internal/nested"
 	"skylark/internal/tablelog"
 )
 
 // SharedOrder returns the state of orderly pops as the replicas of a group share it. A key is topic@group@queueId.
-func (s *Service) SharedOrder() tablelog.Shared { return sharedOrder{&s.order} }
+func (s *Service) SharedOrder() tablelog.Shared { return &s.order }
 
-type sharedOrder struct{ t *orderTable }
-
-// orderEntry is a value of sharedOrder.
+// orderEntry is a value of SharedOrder.
 type orderEntry struct {
 	Info *orderInfo `json:"info"`
 }
 
-func (s sharedOrder) Watch(changed func()) { s.t.unshared.Watch(changed) }
+func (t *orderTable) Watch(changed func()) { t.unshared.Watch(changed) }
 
-func (s sharedOrder) Changes() tablelog.Entries {
-	s.t.mu.Lock()
-	defer s.t.mu.Unlock()
+func (t *orderTable) Changes() tablelog.Entries {
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	e := tablelog.Entries{}
-	for k := range s.t.unshared.Take() {
-		e[k.progressName()] = s.t.table[k].encode()
+	for k := range t.unshared.Take() {
+		e[k.progressName()] = t.table[k].encode()
 	}
 	return e
 }
@@ -41,11 +40,11 @@ func (o *orderInfo) encode() []byte {
 	return tablelog.JSON(&orderEntry{o})
 }
 
-func (s sharedOrder) Snapshot() tablelog.Entries {
-	s.t.mu.Lock()
-	defer s.t.mu.Unlock()
+func (t *orderTable) Snapshot() tablelog.Entries {
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	e := tablelog.Entries{}
-	for k, o := range s.t.table {
+	for k, o := range t.table {
 		e[k.progressName()] = o.encode()
 	}
 	return e
@@ -57,8 +56,7 @@ func keyOf(name string, queueID int32) queueKey {
 	return queueKey{topic, group, queueID}
 }
 
-func (s sharedOrder) Apply(changes tablelog.Entries) error {
-	t := s.t
+func (t *orderTable) Apply(changes tablelog.Entries) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.now() // an earlier step of the clock must not move these times
@@ -97,7 +95,7 @@ func (m *ModeManager) apply(changes tablelog.Entries) error {
 	w := m.Wrapper()
 	for key := range d.Keys {
 		k := keyOf(key, 0)
-		modes(w.MessageRequestModeMap).set(k.topic, k.group, d.Set[key])
+		nested.Inner(w.MessageRequestModeMap, k.topic)[k.group] = d.Set[key]
 	}
 	return m.Follow(&w)
 }
