@@ -10,6 +10,7 @@ import (
 	"path"
 
 	"skylark/codec"
+	"skylark/internal/persist"
 	"skylark/internal/vfs"
 )
 
@@ -97,13 +98,16 @@ func readProgress(fsys vfs.FS, path, offsets string) ([]byte, error) {
 
 // parseProgress returns the entries, and the bits of the messages that were returned before the log's end.
 func parseProgress(data []byte, end int64) (entries []progressEntry, returned map[checkPointAt]uint32) {
-	at, sumBytes, returned := 16, crc32.Size, map[checkPointAt]uint32{}
+	at, seal, sumBytes, returned := 16, persist.Suffix32, crc32.Size, map[checkPointAt]uint32{}
 	if len(data) >= at && int64At(data, 0) == progressMagicV1 {
-		sumBytes = 0
+		seal, sumBytes = persist.NoSeal, 0
 	}
 	take := func(n int) (item []byte, ok bool) {
 		item, at = data[min(at, len(data)):], at+(n+sumBytes+7)&^7
-		return item, len(item) >= n+sumBytes && (sumBytes == 0 || hasChecksum(item, n))
+		if len(item) < n+sumBytes {
+			return nil, false
+		}
+		return seal.Open(item[:n+sumBytes])
 	}
 	for range progressRing {
 		if place, ok := take(16); ok && int64At(place, 0) <= end && int64At(place, 8) > 0 {
@@ -123,7 +127,3 @@ func parseProgress(data []byte, end int64) (entries []progressEntry, returned ma
 }
 
 func int64At(b []byte, at int) int64 { return int64(binary.BigEndian.Uint64(b[at:])) }
-
-func hasChecksum(b []byte, n int) bool {
-	return binary.BigEndian.Uint32(b[n:]) == crc32.ChecksumIEEE(b[:n])
-}

@@ -9,6 +9,7 @@ import (
 
 	"skylark/codec"
 	"skylark/internal/clock"
+	"skylark/internal/nested"
 	"skylark/internal/persist"
 	"skylark/internal/tablelog"
 )
@@ -265,12 +266,10 @@ func (t *orderTable) save(flush func() error) error {
 	limit := t.now() - orderKept
 	f := orderFile{Table: map[string]map[int32]*orderInfo{}}
 	for k, o := range t.table {
-		if name := tableKey(k); o.LastConsume < limit && len(o.ackedFrom(o.next())) == 0 {
+		if o.LastConsume < limit && len(o.ackedFrom(o.next())) == 0 {
 			t.remove(k)
-		} else if f.Table[name] == nil {
-			f.Table[name] = map[int32]*orderInfo{k.queueID: o.clone()}
 		} else {
-			f.Table[name][k.queueID] = o.clone()
+			nested.Inner(f.Table, tableKey(k))[k.queueID] = o.clone()
 		}
 	}
 	t.dirty = false

@@ -9,6 +9,7 @@ import (
 
 	"skylark/codec"
 	"skylark/internal/clock"
+	"skylark/internal/nested"
 )
 
 // pollTick is the resolution of deadlines (Java: 20 ms). No timer runs while nobody waits.
@@ -95,9 +96,7 @@ func (p *Polling) removeAt(k pair, queueID int32, i int) *Waiter {
 	if len(list) > 0 {
 		return w
 	}
-	delete(p.pairs[k], queueID)
-	if len(p.pairs[k]) == 0 {
-		delete(p.pairs, k)
+	if nested.Delete(p.pairs, k, queueID); p.pairs[k] == nil {
 		for _, name := range k.names() {
 			rest := slices.DeleteFunc(p.topics[name], func(o pair) bool { return o == k })
 			if p.topics[name] = rest; len(rest) == 0 {

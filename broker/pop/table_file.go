@@ -1,17 +1,17 @@
 package pop
 
 import (
+	"bytes"
 	"cmp"
-	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"math"
 	"path"
 	"slices"
 
 	"skylark/broker/pop/internal/keyorder"
 	"skylark/codec"
+	"skylark/internal/persist"
 	"skylark/internal/slowlock"
 	"skylark/internal/varint"
 	"skylark/internal/vfs"
@@ -72,7 +72,7 @@ func (s *Service) SaveTable(end codec.PhyOffset) error {
 		err = errors.Join(s.o.Offsets.Save(), s.SaveOrder())
 	}
 	if err == nil {
-		err = vfs.WriteFileAtomic(s.o.FS, s.tablePath(), binary.BigEndian.AppendUint32(data, crc32.ChecksumIEEE(data)), false)
+		err = vfs.WriteFileAtomic(s.o.FS, s.tablePath(), persist.Suffix32.Wrap(data), false)
 	}
 	if err != nil {
 		return fmt.Errorf("pop: the open deliveries are not saved: %w", err)
@@ -173,11 +173,11 @@ func readOpen(r *varint.Reader, savedAt int64) *open {
 var errOtherLog = errors.New("pop: the saved table does not fit the log")
 
 func (s *Service) decodeTable(data []byte) (*table, error) {
-	n := len(data) - crc32.Size
-	if n < len(tableMagic) || string(data[:len(tableMagic)]) != tableMagic || !hasChecksum(data, n) {
+	data, intact := persist.Suffix32.Open(data)
+	if !intact || !bytes.HasPrefix(data, []byte(tableMagic)) {
 		return nil, errors.New("pop: the saved table is damaged")
 	}
-	r, t := &varint.Reader{Rest: data[len(tableMagic):n]}, newTable()
+	r, t := &varint.Reader{Rest: data[len(tableMagic):]}, newTable()
 	broker, savedAt, last := r.Text(), s.deadline(r.Int(), 0), codec.PhyOffset(r.Int())
 	t.position, t.origin, t.copiesUntil = codec.PhyOffset(r.Int()), codec.PhyOffset(r.Int()), codec.PhyOffset(r.Int())
 	t.savedBy = author(r.Int())
