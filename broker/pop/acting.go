@@ -177,8 +177,7 @@ func (s *Service) original(ck *CheckPoint, at codec.QueueOffset) ([]byte, error)
 		}
 	}
 	// An archive may have it. Get also tells whether it is gone or only unreadable now.
-	var res store.GetResult
-	s.o.Store.Get(&store.GetRequest{Topic: ck.Topic, QueueID: ck.QueueID, Offset: at, MaxMsgs: 1, AllowCold: true}, &res)
+	res := s.getOne(ck.queue(), at, nil)
 	defer res.Messages.Release()
 	switch {
 	case at < res.HiddenEnd:

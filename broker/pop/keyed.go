@@ -189,9 +189,7 @@ func (s *Service) tendKeyed(t *table) {
 // trimKeyed finishes the messages that have expired or were purged, unless a consumer has them. Called with q.mu.
 func (s *Service) trimKeyed(t *table, q *queue) {
 	const perRecord = 512
-	var res store.GetResult // unlike MinOffset, it knows when an archive may still have them
-	s.o.Store.Get(&store.GetRequest{Topic: q.topic, QueueID: q.queueID, Offset: s.committed(q.queueKey), MaxMsgs: 1,
-		AllowCold: true}, &res)
+	res := s.getOne(q.queueKey, s.committed(q.queueKey), nil) // unlike MinOffset, it knows what an archive may still have
 	end := res.HiddenEnd
 	if res.Messages.Release(); res.Status == store.GetOffsetTooSmall {
 		end = res.NextOffset

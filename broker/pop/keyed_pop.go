@@ -123,15 +123,13 @@ func (s *Service) readKeys(resp *Response, q *queue, pick *selection, earlier *o
 
 // readRange appends the selected messages to the response's body. The others before next are gone or filtered out.
 func (s *Service) readRange(resp *Response, q *queue, pick *selection) (next codec.QueueOffset, err error) {
-	res, before := &resp.res, len(resp.Body)
+	res := &resp.res
 	s.o.Store.Get(s.getRequest(resp, q, pick.start, pick.room), res)
 	defer res.Messages.Release()
 	switch res.Status {
 	case store.GetFound:
-		pick.filter, pick.offsets = resp.req.Filter, make([]codec.QueueOffset, 0, pick.room)
-		if resp.Body, err = res.Messages.TryAppendTo(resp.Body); err == nil {
-			resp.Body, err = pick.keep(resp.Body, before, q.topic)
-		}
+		pick.filter = resp.req.Filter
+		resp.Body, err = pick.appendTo(resp.Body, res, q.topic)
 	case store.GetNoMatchedMessage, store.GetOffsetFoundNull, store.GetMessageWasRemoving, store.GetOffsetTooSmall:
 	default:
 		return pick.start, res.Err

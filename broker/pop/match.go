@@ -44,9 +44,7 @@ func (s *Service) queueMatches(req *Request, topic string, id int32, limit int) 
 	case req.Filter == nil, int64(end-at) > int64(limit):
 		return true
 	}
-	var res store.GetResult
-	s.o.Store.Get(&store.GetRequest{Topic: topic, QueueID: id, Offset: at, MaxMsgs: 1, Filter: req.Filter,
-		AllowCold: true}, &res)
+	res := s.getOne(key, at, req.Filter)
 	res.Messages.Release()
 	return res.Status != store.GetNoMatchedMessage || res.NextOffset < end
 }

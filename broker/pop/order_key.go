@@ -44,18 +44,16 @@ func (s *Service) reopenLaterAcks(q *queue, p *selection, from codec.QueueOffset
 
 // visitMessage calls visit with the message at an offset, unless that is gone. It does not copy the body.
 func (s *Service) visitMessage(k queueKey, at codec.QueueOffset, visit func(*codec.Record)) error {
-	var res store.GetResult
-	s.o.Store.Get(&store.GetRequest{Topic: k.topic, QueueID: k.queueID, Offset: at, MaxMsgs: 1, AllowCold: true,
-		Filter: recordVisitor(func(rec *codec.Record) {
-			if rec.IsInnerBatch() && !codec.IsLMQ(k.topic) {
-				for entry := range innerbatch.Unpack(rec, at) {
-					visit(&entry)
-					break
-				}
-			} else if rec.OffsetIn(k.topic) == at {
-				visit(rec)
+	res := s.getOne(k, at, recordVisitor(func(rec *codec.Record) {
+		if rec.IsInnerBatch() && !codec.IsLMQ(k.topic) {
+			for entry := range innerbatch.Unpack(rec, at) {
+				visit(&entry)
+				break
 			}
-		})}, &res)
+		} else if rec.OffsetIn(k.topic) == at {
+			visit(rec)
+		}
+	}))
 	res.Messages.Release()
 	if res.Status == store.GetUnavailable {
 		return res.Err

@@ -295,6 +295,14 @@ func (s *Service) getRequest(resp *Response, q *queue, at codec.QueueOffset, n i
 	return get
 }
 
+// getOne reads the first message from an offset on that passes a filter, which may be nil. The caller releases it.
+func (s *Service) getOne(k queueKey, at codec.QueueOffset, filter store.MessageFilter) *store.GetResult {
+	res := new(store.GetResult)
+	s.o.Store.Get(&store.GetRequest{Topic: k.topic, QueueID: k.queueID, Offset: at, MaxMsgs: 1, Filter: filter,
+		AllowCold: true}, res)
+	return res
+}
+
 // skip moves a group over messages that its filter does not want.
 func (s *Service) skip(q *queue, req *Request, at, next codec.QueueOffset) {
 	switch {

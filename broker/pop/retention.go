@@ -30,8 +30,9 @@ func (s *Service) countIn(k queueKey, offsets []codec.QueueOffset, from, end cod
 
 // OpenIn counts the popped messages in [from, end) of the log that are neither acknowledged nor returned.
 func (s *Service) OpenIn(from, end codec.PhyOffset) (n int) {
-	count := func(k queueKey, offsets []codec.QueueOffset) { n += s.countIn(k, offsets, from, end) }
-	s.eachOpen("", count)
+	for k, offsets := range s.openOffsets("") {
+		n += s.countIn(k, offsets, from, end)
+	}
 	ordered, stale, needed := s.order.unacknowledged(), s.steady()-orderKept, false
 	s.table.Load().eachKeyed(func(d *deliveries) {
 		for m := range d.keyed.All {
@@ -43,7 +44,7 @@ func (s *Service) OpenIn(from, end codec.PhyOffset) (n int) {
 		needed = needed || ordered[d.queueKey] != nil && d.keyed.Origin >= from && d.keyed.Origin < end
 	})
 	for k, offsets := range ordered {
-		count(k, offsets)
+		n += s.countIn(k, offsets, from, end)
 	}
 	if needed {
 		return max(n, 1)

@@ -42,8 +42,14 @@ func (p *selection) add(rec *codec.Record, at codec.QueueOffset, used, size int)
 	return true
 }
 
-// keep removes the records from body[from:] that are not taken, and replaces an inner batch by its messages.
-func (p *selection) keep(body []byte, from int, topic string) ([]byte, error) {
+// appendTo appends the records of a read that are taken, with an inner batch replaced by its messages.
+func (p *selection) appendTo(body []byte, res *store.GetResult, topic string) ([]byte, error) {
+	from := len(body)
+	body, err := res.Messages.TryAppendTo(body)
+	if err != nil {
+		return body, err
+	}
+	p.offsets = make([]codec.QueueOffset, 0, p.room)
 	out, rest, moved := body[:from], body[from:], false
 	for len(rest) > 0 && !p.full {
 		rec, err := codec.ParseRecord(rest, false)
@@ -107,11 +113,7 @@ func (s *Service) take(resp *Response, set *Settings, q *queue, pick *selection)
 			err = fmt.Errorf("pop: topic %s queue %d: %w", q.topic, q.queueID, err)
 		}
 	}()
-	if resp.Body, err = resp.res.Messages.TryAppendTo(resp.Body); err != nil {
-		return err
-	}
-	pick.offsets = make([]codec.QueueOffset, 0, pick.room)
-	if resp.Body, err = pick.keep(resp.Body, before, q.topic); err != nil {
+	if resp.Body, err = pick.appendTo(resp.Body, &resp.res, q.topic); err != nil {
 		return err
 	}
 	if pick.full {

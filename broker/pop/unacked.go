@@ -32,7 +32,7 @@ func (u *Unacked) add(at codec.QueueOffset) {
 func (s *Service) Unacked(group string, from codec.QueueOffset) map[GroupQueue]Unacked {
 	out := map[GroupQueue]Unacked{}
 	add := func(q GroupQueue, at codec.QueueOffset, ordered bool) {
-		if at < from || group != "" && q.Group != group {
+		if at < from {
 			return
 		}
 		u := out[q]
@@ -40,11 +40,11 @@ func (s *Service) Unacked(group string, from codec.QueueOffset) map[GroupQueue]U
 		u.add(at)
 		out[q] = u
 	}
-	s.eachOpen(group, func(k queueKey, offsets []codec.QueueOffset) {
+	for k, offsets := range s.openOffsets(group) {
 		for _, at := range offsets {
 			add(GroupQueue{k.topic, k.group, k.queueID}, at, false)
 		}
-	})
+	}
 	s.addKeyed(out, group, from)
 
 	s.order.mu.Lock()
@@ -72,9 +72,9 @@ func (s *Service) Unacked(group string, from codec.QueueOffset) map[GroupQueue]U
 	return out
 }
 
-// eachOpen visits the invisible messages of unordered pops, queue by queue and without a lock. A slave leaves out the check
+// openOffsets lists the invisible messages of unordered pops, of one group or with "" of all. A slave leaves out the check
 // points that an acting master must have sent to another broker.
-func (s *Service) eachOpen(group string, visit func(queueKey, []codec.QueueOffset)) {
+func (s *Service) openOffsets(group string) map[queueKey][]codec.QueueOffset {
 	t, byQueue, stale := s.table.Load(), map[queueKey][]codec.QueueOffset{}, s.steady()-orderKept
 	t.each(func(d *deliveries) {
 		if s.dropDeleted(d); d.broker != "" || d.messages == 0 || group != "" && d.group != group {
@@ -88,9 +88,7 @@ func (s *Service) eachOpen(group string, visit func(queueKey, []codec.QueueOffse
 		}
 		byQueue[d.queueKey] = offsets
 	})
-	for k, offsets := range byQueue {
-		visit(k, offsets)
-	}
+	return byQueue
 }
 
 // Pops reports whether a group has popped a queue lately.
