@@ -276,7 +276,7 @@ func (s *Service) read(resp *Response, set *Settings, q *queue, at codec.QueueOf
 	case store.GetUnavailable:
 		resp.err = res.Err
 	case store.GetNoMatchedMessage, store.GetOffsetFoundNull, store.GetMessageWasRemoving, store.GetNoMatchedLogicQueue:
-		s.skip(q, req, at, res.NextOffset)
+		s.skip(q, req.Order, at, res.NextOffset)
 	}
 	if req.Filter != nil && s.o.Filtered != nil && int(res.NextOffset-at) > len(pick.offsets) {
 		s.o.Filtered(GroupQueue{topic, q.group, queueID}, req.Filter, at, res.NextOffset)
@@ -304,10 +304,10 @@ func (s *Service) getOne(k queueKey, at codec.QueueOffset, filter store.MessageF
 }
 
 // skip moves a group over messages that its filter does not want.
-func (s *Service) skip(q *queue, req *Request, at, next codec.QueueOffset) {
+func (s *Service) skip(q *queue, ordered bool, at, next codec.QueueOffset) {
 	switch {
 	case next <= at:
-	case req.Order:
+	case ordered:
 		s.commit(q, next)
 	default:
 		s.later(q, waiting{next: next})

@@ -62,13 +62,13 @@ func (s *Service) PoppedLately(topic, group string) bool {
 }
 
 func (s *Service) moveRetries(k queueKey, topic string) (more bool, err error) {
-	set, q := s.o.Settings(), s.lockQueue(k)
+	q := s.lockQueue(k)
 	defer q.mu.Unlock()
-	from := s.position(q, &Request{}, &set)
+	from := s.position(q, &Request{}, &Settings{})
 	next, err := s.EachRetry(GroupQueue{k.topic, k.group, k.queueID}, from, entriesPerRead, func(rec *codec.Record) error {
 		err := s.copyForPull(rec, topic, k.group)
 		if err == nil {
-			s.skip(q, &Request{}, from, rec.QueueOffset+1)
+			s.skip(q, false, from, rec.QueueOffset+1)
 			s.noteProgress(q)
 		}
 		return err
@@ -76,7 +76,7 @@ func (s *Service) moveRetries(k queueKey, topic string) (more bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	s.skip(q, &Request{}, from, next)
+	s.skip(q, false, from, next)
 	return next > from && next < s.o.Store.MaxOffset(k.topic, k.queueID), nil
 }
 
@@ -106,9 +106,9 @@ func (s *Service) EachRetry(q GroupQueue, from codec.QueueOffset, most int, visi
 
 // FinishRetries moves a group to an offset of a retry queue, unless it is further.
 func (s *Service) FinishRetries(k GroupQueue, next codec.QueueOffset) {
-	set, q := s.o.Settings(), s.lockQueue(queueKey{k.Topic, k.Group, k.QueueID})
+	q := s.lockQueue(queueKey{k.Topic, k.Group, k.QueueID})
 	defer q.mu.Unlock()
-	s.skip(q, &Request{}, s.position(q, &Request{}, &set), next)
+	s.skip(q, false, s.position(q, &Request{}, &Settings{}), next)
 }
 
 func (s *Service) copyForPull(rec *codec.Record, topic, group string) error {

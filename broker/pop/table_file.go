@@ -60,7 +60,7 @@ func (s *Service) SaveTable(end codec.PhyOffset) error {
 	f := &s.saver
 	f.Lock()
 	defer f.Unlock()
-	data := s.confirmedSnapshot(f, end)
+	data := s.confirmedSnapshot(end)
 	if data == nil {
 		return nil
 	}
@@ -90,13 +90,13 @@ func (s *Service) flushLog() error {
 
 // confirmedSnapshot returns what is to be written now, or nil. It ends with the last record that was read, which proves at a
 // start that the log still has all that the snapshot shows.
-func (s *Service) confirmedSnapshot(f *saver, end codec.PhyOffset) []byte {
+func (s *Service) confirmedSnapshot(end codec.PhyOffset) []byte {
 	s.following.Lock()
 	defer s.following.Unlock()
 	if s.catchUp() != nil || s.stance == acts || s.resumeFrom >= 0 && !s.o.Follower() {
 		return nil
 	}
-	t := s.table.Load()
+	t, f := s.table.Load(), &s.saver
 	if f.pending != nil && (f.pending.of != t || f.pending.position < end) {
 		f.pending, t.unsaved = nil, t.unsaved+1
 	}

@@ -122,7 +122,7 @@ func (s *Service) take(resp *Response, set *Settings, q *queue, pick *selection)
 	offsets := pick.offsets
 	switch {
 	case len(offsets) == 0:
-		s.skip(q, req, at, resp.res.NextOffset)
+		s.skip(q, req.Order, at, resp.res.NextOffset)
 		return nil
 	case req.Order:
 		if err := s.reopenLaterAcks(q, pick, resp.res.NextOffset); err != nil {

@@ -40,7 +40,7 @@ func (s *Service) DiscountInherited(confirmed, end codec.PhyOffset) {
 
 // Discount records that a response reaches no consumer, in case that another master takes over before its Release.
 func (s *Service) Discount(resp *Response) {
-	if r := (Receipt{ReviveQID: resp.ReviveQID}); r.Orderly() {
+	if resp.ReviveQID == codec.PopOrderReviveQueue {
 		_ = s.Release(resp) // that needs no replicas
 		return
 	}
