@@ -155,7 +155,7 @@ func TestPollsAtAHungMasterEndWithoutMessages(t *testing.T) {
 // Any answer would fix a lite pull consumer at an end that no master has checked. After an error, it asks for the end again.
 func TestFailoverMakesNewLiteConsumerAskForTheEndAgain(t *testing.T) {
 	t.Parallel()
-	s, arrived := newSystem(t, ""), make(chan struct{}, 2)
+	s, arrived := newSystem(t, ""), make(chan struct{}, 4)
 	s.addMaster("b", func(_ *client.Conn, req *codec.Command) *codec.Command {
 		if req.Code == codec.ReqPullMessage {
 			arrived <- struct{}{}
@@ -182,9 +182,9 @@ func TestFailoverMakesNewLiteConsumerAskForTheEndAgain(t *testing.T) {
 	ask := func(code int, id int32) {
 		require.Zero(t, <-begin(protocol.NewRequest(code, &codec.TopicQueueRequestHeader{Topic: "T", QueueID: id})))
 	}
-	pull := func(id int32) <-chan int {
+	pull := func(group string, id int32) <-chan int {
 		req := codec.NewRequest(codec.ReqPullMessage)
-		(&codec.PullMessageHeader{ConsumerGroup: []byte("G"), Topic: []byte("T"), QueueID: id, MaxMsgNums: 1,
+		(&codec.PullMessageHeader{ConsumerGroup: []byte(group), Topic: []byte("T"), QueueID: id, MaxMsgNums: 1,
 			SysFlag: codec.PullFlagLitePull | codec.PullFlagSuspend | codec.PullFlagSubscription, Subscription: []byte("*"),
 			SuspendTimeoutMillis: 20_000}).Encode(req)
 		return begin(req)
@@ -193,14 +193,21 @@ func TestFailoverMakesNewLiteConsumerAskForTheEndAgain(t *testing.T) {
 	for id := range int32(3) {
 		ask(codec.ReqGetMaxOffset, id)
 	}
-	interrupted, afterSeek := pull(1), pull(2)
-	<-arrived
-	<-arrived
+	beat := codec.NewRequest(codec.ReqHeartBeat)
+	beat.Body, _ = body.Encode(&body.HeartbeatData{ClientID: "c", ConsumerDataSet: []*body.ConsumerData{
+		{GroupName: "Shared", ConsumeType: body.ConsumeActively, MessageModel: body.Clustering}}})
+	require.Zero(t, <-begin(beat))
+	interrupted, otherGroup, clustering, afterSeek := pull("G", 1), pull("H", 1), pull("Shared", 1), pull("G", 2)
+	for range cap(arrived) {
+		<-arrived
+	}
 
 	s.addBroker("b", "")
 	assert.Equal(t, codec.RespServiceNotAvailable, <-interrupted)
+	assert.Equal(t, codec.RespServiceNotAvailable, <-otherGroup)
+	assert.Equal(t, codec.RespPullNotFound, <-clustering, "it would ask for a later end")
 	assert.Equal(t, codec.RespPullNotFound, <-afterSeek, "an error would undo the seek")
-	assert.Equal(t, codec.RespServiceNotAvailable, <-pull(0), "the former master has answered its query")
+	assert.Equal(t, codec.RespServiceNotAvailable, <-pull("G", 0), "the former master has answered its query")
 	ask(codec.ReqGetMaxOffset, 0)
-	assert.Equal(t, codec.RespPullRetryImmediately, <-pull(0))
+	assert.Equal(t, codec.RespPullRetryImmediately, <-pull("G", 0))
 }

@@ -1,28 +1,39 @@
 package relay
 
 import (
+	"hash/maphash"
+	"slices"
 	"strings"
 	"sync"
 
 	"skylark/codec"
+	"skylark/codec/body"
 	"skylark/internal/shared/access"
 	"skylark/internal/shared/resperr"
 )
 
-// A lite pull consumer without an offset asks for a queue's end before each pull, until one is answered. A broker leads it
-// back to its start only if it sees both requests, so the proxy must not hide a failover between the query and the answer.
+// A lite pull consumer without an offset asks for a queue's end before each pull, until one is answered. A broker leads a
+// broadcaster back to its start only if it sees both requests, so the proxy must not hide a failover between them.
 
-// maxEndQueries bounds the queries of a client that no pull has followed.
-const maxEndQueries = 2048
+// These bound the queues of a client, and its groups in each queue, that are remembered.
+const maxEndQueries, maxFollowers = 2048, 16
 
 var errEndUnchecked = resperr.New(codec.RespServiceNotAvailable,
 	"the proxy has reconnected to the broker since the query for the queue's end; ask again")
 
 // endQueries knows the link on which a client has last asked for the end of each queue.
 type endQueries struct {
-	mu    sync.Mutex
-	links map[queueName]*link // nil during a seek, which asks for the first offset and then for the end
+	mu     sync.Mutex
+	queues map[queueName]*endQuery
 }
+
+type endQuery struct {
+	link *link // nil during a seek, which asks for the first offset and then for the end
+	// followers are the hashes of the groups that have pulled since. A query names no group.
+	followers []uint64
+}
+
+var groupSeed = maphash.MakeSeed()
 
 type queueName struct {
 	broker, topic string
@@ -42,18 +53,18 @@ func (e *endQueries) note(r *request, k *link) {
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if last, ok := e.links[name]; ok && last == nil && k != nil {
-		delete(e.links, name)
+	if last := e.queues[name]; last != nil && last.link == nil && k != nil {
+		delete(e.queues, name)
 		return
 	}
-	if e.links == nil || len(e.links) >= maxEndQueries {
-		e.links = map[queueName]*link{}
+	if e.queues == nil || len(e.queues) >= maxEndQueries {
+		e.queues = map[queueName]*endQuery{}
 	}
 	name.topic = strings.Clone(name.topic)
-	e.links[name] = k
+	e.queues[name] = &endQuery{link: k}
 }
 
-// before returns the link of the query that a lite pull consumer's long poll follows, or nil. With take, it forgets that.
+// before returns the link of the query that a lite pull consumer's long poll follows, or nil. take says that it is sent.
 func (e *endQueries) before(r *request, broker string, take bool) *link {
 	const litePoll = codec.PullFlagLitePull | codec.PullFlagSuspend
 	h, ok := r.args.(*codec.PullMessageHeader)
@@ -62,10 +73,28 @@ func (e *endQueries) before(r *request, broker string, take bool) *link {
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	name := queueName{broker, access.Borrow(h.Topic), h.QueueID}
-	k := e.links[name]
-	if take && k != nil {
-		delete(e.links, name)
+	q := e.queues[queueName{broker, access.Borrow(h.Topic), h.QueueID}]
+	group := maphash.Bytes(groupSeed, h.ConsumerGroup)
+	if q == nil || slices.Contains(q.followers, group) {
+		return nil
+	} else if take && len(q.followers) < maxFollowers {
+		q.followers = append(q.followers, group)
 	}
-	return k
+	return q.link
+}
+
+// mayBeLedBack reports whether a pull may come from a broadcaster that subscribes. Any other consumer would
+// begin later if it asked for the end again.
+func (s *session) mayBeLedBack(h *codec.PullMessageHeader) bool {
+	reg := s.registration.Load()
+	if reg == nil {
+		return true
+	}
+	hb := reg.request.args.(*body.HeartbeatData)
+	for _, cd := range hb.ConsumerDataSet {
+		if cd != nil && cd.GroupName == string(h.ConsumerGroup) {
+			return cd.MessageModel == body.Broadcasting && len(cd.SubscriptionDataSet) > 0
+		}
+	}
+	return true
 }

@@ -23,7 +23,8 @@ func (s *session) forward(r *request) {
 			broker = brokers[0]
 		}
 	}
-	if r.askedOn = s.ends.before(r, broker, true); r.askedOn != nil {
+	if k := s.ends.before(r, broker, true); k != nil && s.mayBeLedBack(r.args.(*codec.PullMessageHeader)) {
+		r.askedOn = k
 		s.relay(r, broker, r.finish)
 		return
 	} else if broker != "" {
