@@ -7,6 +7,7 @@ import (
 	"skylark/codec"
 	"skylark/internal/latency"
 	"skylark/internal/protocol"
+	"skylark/internal/wording"
 	"skylark/reactor"
 	"skylark/zerocopy"
 )
@@ -110,6 +111,7 @@ type Deferred struct {
 	Opaque int32
 	Type   codec.SerializeType
 	Oneway bool
+	Worded bool // the request asks for the message ids of the remark
 	quirk  quirk
 	Code   int // of the request
 
@@ -120,7 +122,7 @@ type Deferred struct {
 // Defer keeps what a later answer needs.
 func (r *Request) Defer() Deferred {
 	return Deferred{Conn: r.turn.conn, Opaque: r.Cmd.Opaque, Type: r.Cmd.Type, Oneway: r.Cmd.IsOneway(), Code: r.Cmd.Code,
-		latency: r.turn.server.latency, began: r.turn.span.Began(), quirk: quirkOf(r.Cmd)}
+		latency: r.turn.server.latency, began: r.turn.span.Began(), quirk: quirkOf(r.Cmd), Worded: r.Cmd.Flag&wording.Flag != 0}
 }
 
 // Answered counts a response for the metrics. Reply calls it; so does whoever writes to Conn.

@@ -226,7 +226,7 @@ func (q *Pull) read() pullOutcome {
 		return pullWouldWait
 	}
 	if q.res.Status == store.GetUnavailable {
-		_, outcome := q.refuse(codec.RespSystemError, q.res.Err.Error(), 0)
+		_, outcome := q.refuseWith(refusal.Wrap(codec.RespSystemError, q.res.Err))
 		return outcome
 	}
 	if q.res.ColdBytes > 0 && !isSystemGroup(q.group.Name) {

@@ -1,7 +1,6 @@
 package consume
 
 import (
-	"fmt"
 	"slices"
 
 	"skylark/broker/internal/refusal"
@@ -31,8 +30,8 @@ func (q *Pull) check() (ok bool, outcome pullOutcome) {
 			svc.o.Self.Addr.Text)
 	}
 	if q.Lite && !q.cfg.Broker.LitePullMessageEnable {
-		return q.refuse(codec.RespNoPermission, fmt.Sprintf("the broker[%s] for lite pull consumer is forbidden",
-			svc.o.Self.Addr.Text), codec.ForbiddenBroker)
+		return q.refusef(codec.RespNoPermission, codec.ForbiddenBroker, "the broker[%s] for lite pull consumer is forbidden",
+			svc.o.Self.Addr.Text)
 	}
 	if q.group = svc.o.Groups.Lookup(h.ConsumerGroup); q.group == nil {
 		if !q.MayWait {
@@ -40,16 +39,15 @@ func (q *Pull) check() (ok bool, outcome pullOutcome) {
 		}
 		err := svc.o.Self.CheckTables()
 		if err != nil {
-			return q.refuse(codec.RespServiceNotAvailable, err.Error(), 0)
+			return q.refuseWith(refusal.Wrap(codec.RespServiceNotAvailable, err))
 		}
 		if q.group, err = svc.o.Groups.Find(string(h.ConsumerGroup)); err != nil {
-			return q.refuse(codec.RespSubscriptionGroupNotExist,
-				fmt.Sprintf("subscription group [%s] does not exist, %s", h.ConsumerGroup, refusal.GroupAdvice(err)), 0)
+			return q.refusef(codec.RespSubscriptionGroupNotExist, 0, "subscription group [%s] does not exist, %s",
+				h.ConsumerGroup, refusal.GroupAdvice(err))
 		}
 	}
 	if !q.group.Config.ConsumeEnable {
-		return q.refuse(codec.RespNoPermission, "subscription group no permission, "+q.group.Name,
-			codec.ForbiddenGroup)
+		return q.refusef(codec.RespNoPermission, codec.ForbiddenGroup, "subscription group no permission, %s", q.group.Name)
 	}
 	if err := q.toPhysical(); err != nil {
 		return q.refuseWith(err)
@@ -91,8 +89,7 @@ func (q *Pull) finishesCopy() bool {
 func (q *Pull) ownSubscription() (ok bool, outcome pullOutcome) {
 	sub, err := q.svc.o.Subscriptions.Get(q.Header.Subscription, q.Header.ExpressionType)
 	if err != nil {
-		return q.refuse(codec.RespSubscriptionParseFailed, "parse the consumer's subscription failed: "+err.Error(),
-			0)
+		return q.refusef(codec.RespSubscriptionParseFailed, 0, "parse the consumer's subscription failed: %v", err)
 	}
 	q.sub = sub
 	return q.allowed()
@@ -106,13 +103,12 @@ func (q *Pull) groupSubscription() (ok bool, outcome pullOutcome) {
 		return q.refuse(codec.RespSubscriptionNotExist, "the consumer's group info not exist"+refusal.FAQ, 0)
 	}
 	if !q.group.Config.ConsumeBroadcastEnable && cg.Broadcasting() {
-		return q.refuse(codec.RespNoPermission,
-			fmt.Sprintf("the consumer group[%s] can not consume by broadcast way", q.group.Name),
-			codec.ForbiddenBroadcastDisable)
+		return q.refusef(codec.RespNoPermission, codec.ForbiddenBroadcastDisable,
+			"the consumer group[%s] can not consume by broadcast way", q.group.Name)
 	}
 	if svc.o.Groups.Forbidden(q.group.Name, q.topic.Name) {
-		return q.refuse(codec.RespNoPermission, fmt.Sprintf("the consumer group[%s] is forbidden for topic[%s]",
-			q.group.Name, q.topic.Name), codec.ForbiddenSubscription)
+		return q.refusef(codec.RespNoPermission, codec.ForbiddenSubscription,
+			"the consumer group[%s] is forbidden for topic[%s]", q.group.Name, q.topic.Name)
 	}
 	return q.memberSubscription(cg)
 }
@@ -121,8 +117,8 @@ func (q *Pull) groupSubscription() (ok bool, outcome pullOutcome) {
 func (q *Pull) allowed() (ok bool, outcome pullOutcome) {
 	c := q.cfg.Broker
 	if !q.sub.IsTag() && !c.EnablePropertyFilter {
-		return q.refuse(codec.RespSystemError, "The broker does not support consumer to filter message by "+
-			q.sub.Data.ExpressionType, 0)
+		return q.refusef(codec.RespSystemError, 0, "The broker does not support consumer to filter message by %s",
+			q.sub.Data.ExpressionType)
 	}
 	if c.RejectPullConsumerEnable && !q.svc.isMember(q.group.Name, q.Conn) &&
 		!codec.IsPredefinedGroup(q.group.Name) {

@@ -3,12 +3,12 @@ package receive
 import (
 	"fmt"
 	"net/netip"
-	"strings"
 
 	"skylark/broker/internal/refusal"
 	"skylark/broker/pop"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/wording"
 	"skylark/store"
 )
 
@@ -95,20 +95,18 @@ func (svc *Service) AckBatch(req *body.BatchAckMessageRequestBody) (store.PhyOff
 		return 0, refusal.Newf(codec.RespNoMessage, "the request body has %d acks, 1 to %d are allowed", total, maxBatchAcks)
 	}
 	var end codec.PhyOffset
-	var refused []string
+	var refused []error
 	for _, a := range req.Acks {
 		if a == nil {
 			continue
 		}
 		e, errs := svc.ackEntry(a, req.BrokerName)
 		end = max(end, e)
-		for _, err := range errs {
-			refused = append(refused, err.Error())
-		}
+		refused = append(refused, errs...)
 	}
 	if len(refused) > 0 {
 		return end, refusal.Newf(codec.RespNoMessage, "%d of %d acks refused: %s", len(refused), total,
-			strings.Join(refused[:min(len(refused), 3)], "; "))
+			wording.Join(refused[:min(len(refused), 3)], "; "))
 	}
 	return end, nil
 }
@@ -123,7 +121,7 @@ func (svc *Service) ackEntry(a *body.BatchAck, brokerName string) (end codec.Phy
 		}
 	}
 	if !svc.hasQueue(topicName, a.QueueID) || brokerName != "" && brokerName != svc.o.Config.Broker().BrokerName {
-		err := fmt.Errorf("%w: broker %s has no queue %d of topic %s", pop.ErrMismatch, brokerName, a.QueueID, topicName)
+		err := wording.Wrapf(pop.ErrMismatch, "broker %s has no queue %d of topic %s", brokerName, a.QueueID, topicName)
 		for range offsets {
 			errs = append(errs, err)
 		}

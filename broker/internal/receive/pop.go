@@ -178,7 +178,7 @@ func (svc *Service) newPoll(h *codec.PopMessageRequestHeader, c reactor.Conn, ca
 	q.req.ByPriority = t.IsPriority() && !h.Order && rand.Int32N(100) < group.PriorityPercent(&g.Config)
 	sub, err := svc.o.Subscriptions.Get([]byte(h.Exp), []byte(h.ExpType))
 	if err != nil {
-		return nil, refusal.New(codec.RespSubscriptionParseFailed, "parse the consumer's subscription failed: "+err.Error())
+		return nil, refusal.Newf(codec.RespSubscriptionParseFailed, "parse the consumer's subscription failed: %v", err)
 	}
 	if !sub.All() {
 		q.sub, q.req.Filter = sub, sub

@@ -293,7 +293,7 @@ func (svc *Service) ClosePolls() {
 
 // popError gives an error of the engine its response code.
 func popError(err error) error {
-	var code int
+	code := codec.RespSystemError
 	switch {
 	case errors.Is(err, pop.ErrGarbled), errors.Is(err, pop.ErrMismatch):
 		code = codec.RespMessageIllegal
@@ -301,8 +301,6 @@ func popError(err error) error {
 		code = codec.RespNoMessage
 	case errors.Is(err, pop.ErrFull), errors.Is(err, pop.ErrNotServing):
 		code = codec.RespSystemBusy
-	default:
-		code = codec.RespSystemError
 	}
-	return refusal.New(code, err.Error())
+	return refusal.Wrap(code, err)
 }

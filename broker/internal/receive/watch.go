@@ -43,7 +43,7 @@ func (svc *Service) Watch(h *codec.NotificationRequestHeader, c reactor.Conn, ca
 	} else if cfg.UseMessageFilterForNotification && h.Exp != "" {
 		sub, err := svc.o.Subscriptions.Get([]byte(h.Exp), []byte(h.ExpType))
 		if err != nil {
-			return refusal.New(codec.RespSubscriptionParseFailed, "parse the consumer's subscription failed: "+err.Error())
+			return refusal.Newf(codec.RespSubscriptionParseFailed, "parse the consumer's subscription failed: %v", err)
 		}
 		if !sub.All() {
 			req.Filter = sub

@@ -28,6 +28,9 @@ func New(code int, remark string) error { return resperr.New(code, remark) }
 // Newf returns an *Error with a formatted remark.
 func Newf(code int, format string, args ...any) error { return resperr.Newf(code, format, args...) }
 
+// Wrap returns an *Error with the text and message ids of cause.
+func Wrap(code int, cause error) error { return resperr.Wrap(code, cause) }
+
 // Of returns the code and remark for an error of a service or a state table. For nil it returns success.
 func Of(err error) (code int, remark string) {
 	if err == nil {
@@ -52,9 +55,9 @@ func Of(err error) (code int, remark string) {
 }
 
 // GroupAdvice ends the remark about a group that does not exist: with the limit that kept it from being made, else with FAQ.
-func GroupAdvice(err error) string {
+func GroupAdvice(err error) any {
 	if errors.Is(err, group.ErrTooMany) {
-		return err.Error()
+		return err
 	}
 	return FAQ
 }

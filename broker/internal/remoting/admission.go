@@ -37,7 +37,7 @@ func (s *Server) enter(r *rpc.Request, row *reqtable.Row) bool {
 	if errors.Is(err, admit.ErrSlave) {
 		r.ReplyError(s.slaveRefusal(r.Cmd))
 	} else if err != nil {
-		r.ReplyError(refusal.Of(err))
+		result(err).send(r)
 	}
 	return err == nil
 }

@@ -15,7 +15,7 @@ func whenConfirmed(r *rpc.Request, w *durable.Waiter, end store.PhyOffset, resp 
 	if !w.Confirms(end) || end == 0 && resp.code != codec.RespSuccess { // a refusal promises nothing
 		return resp
 	}
-	d, flag := r.Defer(), r.Cmd.Flag
+	d := r.Defer()
 	w.Confirm(end, func(err error) {
 		if err != nil {
 			resp = result(err)
@@ -24,7 +24,7 @@ func whenConfirmed(r *rpc.Request, w *durable.Waiter, end store.PhyOffset, resp 
 			d.Code != codec.ReqChangeMessageInvisibleTime {
 			resp.code = codec.RespSystemError // as in Java
 		}
-		resp.sendDeferred(d, flag)
+		resp.sendDeferred(d)
 	})
 	return deferred
 }

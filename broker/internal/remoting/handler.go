@@ -56,7 +56,7 @@ func parseBody[B any](r *rpc.Request, v *B) bool {
 func decodeBody(r *rpc.Request, v any, code int, what string) bool {
 	err := reqbody.Decode(r.Cmd.Body, v)
 	if err != nil {
-		r.ReplyError(code, "the "+what+" cannot be read: "+err.Error())
+		failuref(code, "the %s cannot be read: %v", what, err).send(r)
 	}
 	return err == nil
 }

@@ -6,7 +6,6 @@ import (
 	"skylark/broker/group"
 	"skylark/broker/internal/durable"
 	"skylark/broker/internal/receive"
-	"skylark/broker/internal/refusal"
 	"skylark/broker/pop"
 	"skylark/broker/topic"
 	"skylark/codec"
@@ -101,9 +100,13 @@ func writeAcks(out *reactor.Outbox, items []pop.AckItem, answers []rpc.Deferred,
 		if d.Oneway {
 			continue
 		}
-		code, remark := refusal.Of(cmp.Or(items[i].Err, unconfirmed))
-		d.Answered(code)
-		out.SetBuffer(d.Response(code, remark).AppendTo(out.Buffer()))
+		resp := result(cmp.Or(items[i].Err, unconfirmed))
+		d.Answered(resp.code)
+		if d.Worded {
+			out.SetBuffer(resp.toDeferred(d).AppendTo(out.Buffer()))
+		} else { // without an allocation
+			out.SetBuffer(d.Response(resp.code, resp.remark).AppendTo(out.Buffer()))
+		}
 	}
 }
 

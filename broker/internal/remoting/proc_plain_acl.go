@@ -23,7 +23,7 @@ type plainACLProcessor struct {
 
 func failureIf(err error, code int) response {
 	if err != nil {
-		return failure(code, err.Error())
+		return failure(code, err.Error()).worded(err)
 	}
 	return response{}
 }

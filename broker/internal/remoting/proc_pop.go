@@ -3,7 +3,6 @@ package remoting
 import (
 	"skylark/broker/internal/receive"
 	"skylark/codec"
-	"skylark/internal/wording"
 	"skylark/reactor"
 	"skylark/reactor/rpc"
 	"skylark/store"
@@ -35,16 +34,13 @@ func (p *popProcessor) pop(r *rpc.Request, h *codec.PopMessageRequestHeader) res
 	if d.Oneway { // nobody would get the messages
 		return result(p.receive.Pop(h, d.Conn, nil, nil))
 	}
-	done := func(res receive.Result, err error) { sendPopped(d, 0, invisible, res, err) }
-	if r.Cmd.Flag&wording.Flag != 0 { // capturing the flag would enlarge the closure of every pop
-		done = func(res receive.Result, err error) { sendPopped(d, wording.Flag, invisible, res, err) }
-	}
+	done := func(res receive.Result, err error) { sendPopped(d, invisible, res, err) }
 	return deferredResult(p.receive.Pop(h, d.Conn, p.guard.caller(r), done))
 }
 
-func sendPopped(d rpc.Deferred, flag int32, invisible int64, res receive.Result, err error) {
+func sendPopped(d rpc.Deferred, invisible int64, res receive.Result, err error) {
 	if err != nil {
-		result(err).sendDeferred(d, flag)
+		result(err).sendDeferred(d)
 		return
 	}
 	h := codec.PopMessageResponseHeader{PopTime: res.PopTime, InvisibleTime: invisible, ReviveQID: res.ReviveQID,
@@ -69,10 +65,10 @@ func sendPopped(d rpc.Deferred, flag int32, invisible int64, res receive.Result,
 }
 
 func (p *popProcessor) watch(r *rpc.Request, h *codec.NotificationRequestHeader) response {
-	d, flag, caller := r.Defer(), r.Cmd.Flag, p.guard.caller(r)
+	d, caller := r.Defer(), p.guard.caller(r)
 	return deferredResult(p.receive.Watch(h, d.Conn, caller, func(has, full bool) {
 		err := caller.Resume(h.Topic, h.ConsumerGroup, d.Conn.RemoteAddr())
-		headerResult(&codec.NotificationResponseHeader{HasMsg: has, PollingFull: full}, err).sendDeferred(d, flag)
+		headerResult(&codec.NotificationResponseHeader{HasMsg: has, PollingFull: full}, err).sendDeferred(d)
 	}))
 }
 

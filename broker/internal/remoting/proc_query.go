@@ -64,7 +64,7 @@ func (p *queryProcessor) byOffset(r *rpc.Request, h *codec.ViewMessageRequestHea
 		return result(refusal.Newf(codec.RespSystemError, "can not find message by the offset, %d", h.Offset))
 	}
 	if r.Cmd.Version > codec.Version550 && h.Topic != "" && !belongsTo(record, h.Topic) { // older tools may name any topic
-		return failure(codec.RespNoPermission, fmt.Sprintf("the message at %d is not one of the topic %s", h.Offset, h.Topic))
+		return failuref(codec.RespNoPermission, "the message at %d is not one of the topic %s", h.Offset, h.Topic)
 	}
 	return response{body: record}
 }
@@ -138,7 +138,7 @@ func (p *queryProcessor) earliestTime(r *rpc.Request, h *codec.TopicQueueRequest
 func (p *queryProcessor) consumeQueue(_ *rpc.Request, h *codec.QueryConsumeQueueRequestHeader) response {
 	entries, err := p.manage.ConsumeQueue(h)
 	if errors.Is(err, consumeradmin.ErrNoQueue) {
-		return failure(codec.RespSystemError, fmt.Sprintf("%d@%s is not exist!", h.QueueID, h.Topic))
+		return failuref(codec.RespSystemError, "%d@%s is not exist!", h.QueueID, h.Topic)
 	}
 	resp := jsonResult(entries, err)
 	if resp.code == codec.RespSuccess && len(entries.QueueData) == 0 {

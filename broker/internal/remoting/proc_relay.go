@@ -10,6 +10,7 @@ import (
 
 	"skylark/broker/conn"
 	"skylark/broker/internal/manage"
+	"skylark/broker/internal/refusal"
 	"skylark/broker/internal/tasks"
 	"skylark/codec"
 	"skylark/codec/body"
@@ -55,7 +56,7 @@ func (p *relayProcessor) runningInfo(r *rpc.Request, h *codec.GetConsumerRunning
 func (p *relayProcessor) consumeDirectly(r *rpc.Request, h *codec.ConsumeMessageDirectlyRequestHeader) response {
 	rec, view, err := p.messageOf(r, h.MsgID)
 	if err != nil {
-		return failure(codec.RespSystemError, err.Error())
+		return result(refusal.Wrap(codec.RespSystemError, err))
 	}
 	req := codec.NewRequest(r.Cmd.Code)
 	copyFields(req, r.Cmd)
@@ -77,10 +78,10 @@ func (p *relayProcessor) messageOf(r *rpc.Request, id string) (rec []byte, view 
 	case id != "":
 		_, at, err := codec.ParseOffsetMsgID(id)
 		if err != nil {
-			return nil, view, fmt.Errorf("the header field \"msgId\" is no offset message id: %w", err)
+			return nil, view, wording.Errorf("the header field \"msgId\" is no offset message id: %w", err)
 		}
 		if rec, err = p.manage.Message(at); err != nil {
-			return nil, view, fmt.Errorf("message %s not found: %w", id, err)
+			return nil, view, wording.Errorf("message %s not found: %w", id, err)
 		}
 	case len(r.Cmd.Body) > 0:
 		rec = r.Cmd.Body
@@ -88,7 +89,7 @@ func (p *relayProcessor) messageOf(r *rpc.Request, id string) (rec []byte, view 
 		return nil, view, errors.New("the header field \"msgId\" is missing, and there is no message in the body")
 	}
 	if view, err = codec.ParseRecord(rec, true); err != nil {
-		return nil, view, fmt.Errorf("the message cannot be read: %w", err)
+		return nil, view, wording.Errorf("the message cannot be read: %w", err)
 	}
 	return rec, view, nil
 }
@@ -100,28 +101,27 @@ func (p *relayProcessor) forward(r *rpc.Request, groupName, clientID string, req
 		cl = cg.Client(clientID)
 	}
 	if cl == nil {
-		return failure(codec.RespSystemError, fmt.Sprintf("The Consumer <%s> <%s> not online", groupName, clientID))
+		return failuref(codec.RespSystemError, "The Consumer <%s> <%s> not online", groupName, clientID)
 	}
 	if cl.Version < codec.Version318Snapshot {
-		return failure(codec.RespSystemError, fmt.Sprintf("The Consumer <%s> Version <%s> too low to finish, "+
-			"please upgrade it to V3_1_8_SNAPSHOT", clientID, codec.VersionName(cl.Version)))
+		return failuref(codec.RespSystemError, "The Consumer <%s> Version <%s> too low to finish, "+
+			"please upgrade it to V3_1_8_SNAPSHOT", clientID, codec.VersionName(cl.Version))
 	}
 	d := r.Defer()
 	p.inFlight.Add()
 	p.server.CallAsync(cl.Conn, req, forwardTimeout, func(answer *codec.Command, err error) {
 		defer p.inFlight.Done()
-		out := d.Response(codec.RespSystemError, "")
 		switch {
 		case errors.Is(err, rpc.ErrCallTimeout):
-			out.Code = codec.RespConsumeMsgTimeout
-			out.Remark = fmt.Sprintf("consumer <%s> <%s> Timeout: %v", groupName, clientID, err)
+			failuref(codec.RespConsumeMsgTimeout, "consumer <%s> <%s> Timeout: %v", groupName, clientID, err).sendDeferred(d)
 		case err != nil:
-			out.Remark = fmt.Sprintf("invoke consumer <%s> <%s> Exception: %v", groupName, clientID, err)
+			failuref(codec.RespSystemError, "invoke consumer <%s> <%s> Exception: %v", groupName, clientID, err).sendDeferred(d)
 		default:
-			out.Code, out.Remark, out.Body = answer.Code, answer.Remark, answer.Body
+			out := d.Response(answer.Code, answer.Remark)
+			out.Body = answer.Body
 			copyFields(out, answer)
+			_ = d.Reply(out) // the tool may be gone
 		}
-		_ = d.Reply(out) // the tool may be gone
 	})
 	return deferred
 }
@@ -134,11 +134,11 @@ func (p *relayProcessor) status(r *rpc.Request, h *codec.GetConsumerStatusReques
 		members = cg.Clients()
 	}
 	if len(members) == 0 {
-		return failure(codec.RespSystemError, fmt.Sprintf("No Any Consumer online in the consumer group: [%s]", h.Group))
+		return failuref(codec.RespSystemError, "No Any Consumer online in the consumer group: [%s]", h.Group)
 	}
 	for _, c := range members {
 		if c.Version < codec.Version307Snapshot {
-			return failure(codec.RespSystemError, "the client does not support this feature. version="+
+			return failuref(codec.RespSystemError, "the client does not support this feature. version=%s",
 				codec.VersionName(c.Version))
 		}
 		if h.ClientAddr == "" || h.ClientAddr == c.ID {
@@ -193,7 +193,7 @@ func (g *statusQuery) take(clientID string, answer *codec.Command, err error) {
 		return
 	}
 	defer g.p.inFlight.Done()
-	jsonBody(&g.table).sendDeferred(g.reply, 0)
+	jsonBody(&g.table).sendDeferred(g.reply)
 }
 
 // resetOffsets sends RESET_CONSUMER_CLIENT_OFFSET (220) to the members, unless the broker resets the offsets itself.
@@ -205,11 +205,11 @@ func (p *relayProcessor) resetOffsets(r *rpc.Request, h *codec.ResetOffsetReques
 	table := reset.Offsets
 	forClients, err := resetBody(table, r.Cmd.Language == codec.LanguageCPP)
 	if err != nil {
-		return failure(codec.RespSystemError, err.Error())
+		return result(refusal.Wrap(codec.RespSystemError, err))
 	}
 	for _, c := range reset.Notify {
 		if c.Version < codec.Version307Snapshot {
-			return failure(codec.RespSystemError, "the client does not support this feature. version="+
+			return failuref(codec.RespSystemError, "the client does not support this feature. version=%s",
 				codec.VersionName(c.Version))
 		}
 		req := codec.NewRequest(codec.ReqResetConsumerClientOffset)

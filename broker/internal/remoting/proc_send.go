@@ -60,7 +60,7 @@ func (p *sendProcessor) parse(r *rpc.Request) (any, bool) {
 
 func (p *sendProcessor) parseInto(r *rpc.Request, req *produce.Request) bool {
 	if err := req.Header.Decode(r.Cmd); err != nil {
-		p.refuse(r, refusal.New(codec.RespInvalidParameter, err.Error()))
+		p.refuse(r, refusal.Wrap(codec.RespInvalidParameter, err))
 		return false
 	}
 	if r.Cmd.Version < codec.Version349 {

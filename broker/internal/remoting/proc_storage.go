@@ -1,7 +1,6 @@
 package remoting
 
 import (
-	"fmt"
 	"log/slog"
 	"strconv"
 
@@ -66,19 +65,19 @@ func (p *storageProcessor) setReadMode(r *rpc.Request) response {
 func (p *storageProcessor) setColdLimits(r *rpc.Request) response {
 	file, err := config.Parse(string(r.Cmd.Body), "request body")
 	if err != nil {
-		return failure(codec.RespSystemError, "string2Properties error: "+err.Error())
+		return failuref(codec.RespSystemError, "string2Properties error: %v", err)
 	}
 	thresholds := map[string]int64{}
 	for group, text := range file.Map() {
 		v, err := strconv.ParseInt(text, 10, 64)
 		if err != nil || codec.ValidateGroup(group) != nil {
-			return failure(codec.RespInvalidParameter, fmt.Sprintf("%s=%s is not a group and a number of bytes", group, text))
+			return failuref(codec.RespInvalidParameter, "%s=%s is not a group and a number of bytes", group, text)
 		}
 		thresholds[group] = v
 	}
 	for group, v := range thresholds {
 		if err := p.cold.Set(group, v); err != nil {
-			return failure(codec.RespSystemError, err.Error())
+			return failure(codec.RespSystemError, err.Error()).worded(err)
 		}
 		p.log.Info("cold read threshold set", "group", group, "bytes", v, "remote", r.Conn().RemoteAddr())
 	}

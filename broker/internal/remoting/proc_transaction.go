@@ -58,7 +58,7 @@ func (p *transactionProcessor) end(r *rpc.Request, args any) bool {
 	case err == nil && p.durable.Required(): // also for a oneway request, to trigger the flush
 		whenConfirmed(r, p.durable, end, response{}).send(r)
 	default:
-		r.ReplyError(refusal.Of(err))
+		result(err).send(r)
 	}
 	return true
 }

@@ -27,6 +27,10 @@ var deferred = response{none: true}
 
 func failure(code int, remark string) response { return response{code: code, remark: remark} }
 
+func failuref(code int, format string, args ...any) response {
+	return result(refusal.Newf(code, format, args...))
+}
+
 // result is the response for the error of a service, which may be nil.
 func result(err error) response { return failure(refusal.Of(err)).worded(err) }
 
@@ -89,8 +93,14 @@ func (resp response) appendWorded(out *reactor.Outbox, tag uint64) bool {
 	return req.Flag != 0
 }
 
-// sendDeferred takes the request's flag, which may ask for phrases.
-func (resp response) sendDeferred(d rpc.Deferred, flag int32) {
-	req := codec.Command{Type: d.Type, Opaque: d.Opaque, Flag: flag}
-	_ = d.Reply(resp.to(&req)) // a closed connection needs no response
+func (resp response) sendDeferred(d rpc.Deferred) {
+	_ = d.Reply(resp.toDeferred(&d)) // a closed connection needs no response
+}
+
+func (resp response) toDeferred(d *rpc.Deferred) *codec.Command {
+	req := codec.Command{Type: d.Type, Opaque: d.Opaque}
+	if d.Worded {
+		req.Flag = wording.Flag
+	}
+	return resp.to(&req)
 }

@@ -19,8 +19,8 @@ func (s staticQueues) serve(r *rpc.Request, h *codec.TopicHeader, topic string, 
 	case q.Segments[0] == q.Head:
 		return answer(q), true
 	default:
-		d, flag := r.Defer(), r.Cmd.Flag
-		return deferredResult(s.Go(func() { answer(q).sendDeferred(d, flag) })), true
+		d := r.Defer()
+		return deferredResult(s.Go(func() { answer(q).sendDeferred(d) })), true
 	}
 }
 

@@ -21,6 +21,8 @@ func New(code int, remark string) error { return &Error{code, remark, nil} }
 
 // Newf returns an *Error with a formatted remark.
 func Newf(code int, format string, args ...any) error {
-	text := wording.Errorf(format, args...)
-	return &Error{code, text.Error(), text}
+	return Wrap(code, wording.Errorf(format, args...))
 }
+
+// Wrap returns an *Error with the text and message ids of cause, which errors.Is does not see.
+func Wrap(code int, cause error) error { return &Error{code, cause.Error(), cause} }
