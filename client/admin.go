@@ -8,6 +8,7 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/protocol"
+	"skylark/internal/wording"
 )
 
 // CreateTopic makes or changes a topic at a broker (UPDATE_AND_CREATE_TOPIC), which registers it with its
@@ -59,7 +60,7 @@ func (c *Client) CreateGroup(ctx context.Context, addr string, g *body.Subscript
 	req := codec.NewRequest(codec.ReqUpdateAndCreateSubscriptionGroup)
 	text, err := body.Encode(g)
 	if err != nil {
-		return fmt.Errorf("client: group %s: %w", g.GroupName, err)
+		return wording.Errorf("client: group %s: %w", g.GroupName, err)
 	}
 	req.Body = text
 	_, err = c.Do(ctx, addr, req)

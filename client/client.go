@@ -3,7 +3,6 @@ package client
 import (
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"net"
 	"sync"
@@ -141,7 +140,7 @@ func (c *Client) Call(ctx context.Context, addr string, req *codec.Command) (*co
 // its callers were told of the failure.
 func (c *Client) silent(conn *Conn, addr string, silence time.Duration) {
 	resetAtClose(conn.nc)
-	if !conn.close(fmt.Errorf("%w: nothing came from %s for %v", ErrClosed, addr, silence)) {
+	if !conn.close(wording.Errorf("%w: nothing came from %s for %v", ErrClosed, addr, silence)) {
 		return
 	}
 	c.o.Log.Info("client: connection given up, nothing came from the peer while a call waited", "remote", addr,
@@ -209,6 +208,10 @@ type ResponseError struct {
 	Remark  string
 }
 
+func responseError(request int, answer *codec.Command) error {
+	return &ResponseError{Request: request, Code: answer.Code, Remark: answer.Remark}
+}
+
 // Error gives Java's names of both codes.
 func (e *ResponseError) Error() string { return e.Wording().Error() }
 
@@ -232,7 +235,7 @@ func Check(req, answer *codec.Command) error {
 	if answer.Code == codec.RespSuccess {
 		return nil
 	}
-	return &ResponseError{Request: req.Code, Code: answer.Code, Remark: answer.Remark}
+	return responseError(req.Code, answer)
 }
 
 // Do is Call and Check.

@@ -221,9 +221,9 @@ func (c *Conn) Call(ctx context.Context, req *codec.Command) (*codec.Command, er
 // gaveUp is ErrTimeout only if time ran out; a caller that was told to stop gets that back.
 func (c *Conn) gaveUp(ctx context.Context, req *codec.Command) error {
 	if err := ctx.Err(); errors.Is(err, context.Canceled) {
-		return fmt.Errorf("client: %s to %v: %w", codec.RequestCodeName(req.Code), c.nc.RemoteAddr(), err)
+		return wording.Errorf("client: %s to %v: %w", codec.RequestCodeName(req.Code), c.nc.RemoteAddr(), err)
 	}
-	return fmt.Errorf("%w: %s to %v: %w", ErrTimeout, codec.RequestCodeName(req.Code), c.nc.RemoteAddr(), ctx.Err())
+	return wording.Errorf("%w: %s to %v: %w", ErrTimeout, codec.RequestCodeName(req.Code), c.nc.RemoteAddr(), ctx.Err())
 }
 
 // Go sends a request and returns at once. If it returns no error, done is called exactly once unless Forget
@@ -370,6 +370,6 @@ func (c *Conn) ended(err error) error {
 	if err == nil {
 		return nil
 	}
-	c.close(fmt.Errorf("%w: write to %v: %w", ErrClosed, c.nc.RemoteAddr(), err))
+	c.close(wording.Errorf("%w: write to %v: %w", ErrClosed, c.nc.RemoteAddr(), err))
 	return c.Err()
 }

@@ -3,13 +3,13 @@ package client
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"strconv"
 	"time"
 
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/protocol"
+	"skylark/internal/wording"
 )
 
 // PullFrames encodes pull requests without allocating: one for each goroutine.
@@ -108,11 +108,11 @@ func ParsePull(answer *codec.Command) (*PullResult, error) {
 	switch answer.Code {
 	case codec.RespSuccess, codec.RespPullNotFound, codec.RespPullRetryImmediately, codec.RespPullOffsetMoved:
 	default:
-		return nil, &ResponseError{Request: codec.ReqPullMessage, Code: answer.Code, Remark: answer.Remark}
+		return nil, responseError(codec.ReqPullMessage, answer)
 	}
 	var h codec.PullMessageResponseHeader
 	if err := codec.DecodeHeader(answer, &h); err != nil {
-		return nil, fmt.Errorf("client: answer to a pull: %w", err)
+		return nil, wording.Errorf("client: answer to a pull: %w", err)
 	}
 	return &PullResult{Code: answer.Code, NextBeginOffset: h.NextBeginOffset, MinOffset: h.MinOffset,
 		MaxOffset: h.MaxOffset, SuggestBrokerID: h.SuggestWhichBrokerID, Body: answer.Body}, nil
@@ -124,7 +124,7 @@ func EachRecord(b []byte, f func(r *codec.Record) error) error {
 	for len(b) > 0 {
 		r, err := codec.ParseRecord(b, true)
 		if err == nil && (r.IsBlank() || r.TotalSize > len(b)) {
-			err = fmt.Errorf("%w: a blank of %d bytes among messages", codec.ErrCorrupt, r.TotalSize)
+			err = wording.Errorf("%w: a blank of %d bytes among messages", codec.ErrCorrupt, r.TotalSize)
 		}
 		if err != nil {
 			return err
@@ -143,7 +143,7 @@ func (c *Client) Heartbeat(ctx context.Context, addr string, h *body.HeartbeatDa
 	req := codec.NewRequest(codec.ReqHeartBeat)
 	text, err := body.Encode(h)
 	if err != nil {
-		return fmt.Errorf("client: heartbeat of %s: %w", h.ClientID, err)
+		return wording.Errorf("client: heartbeat of %s: %w", h.ClientID, err)
 	}
 	req.Body = text
 	_, err = c.Do(ctx, addr, req)
@@ -201,7 +201,7 @@ func (c *Client) offset(ctx context.Context, addr string, req *codec.Command) (c
 	}
 	var h codec.OffsetResponseHeader
 	if err := codec.DecodeHeader(answer, &h); err != nil {
-		return 0, fmt.Errorf("client: answer to %s: %w", codec.RequestCodeName(req.Code), err)
+		return 0, wording.Errorf("client: answer to %s: %w", codec.RequestCodeName(req.Code), err)
 	}
 	return h.Offset, nil
 }

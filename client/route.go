@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"net"
 	"slices"
 	"strings"
@@ -14,6 +13,7 @@ import (
 	"skylark/codec/body"
 	"skylark/internal/networks"
 	"skylark/internal/protocol"
+	"skylark/internal/wording"
 )
 
 // SplitAddrs reads a list of host:port joined by ";" or ",", as namesrvAddr has it.
@@ -24,7 +24,7 @@ func SplitAddrs(list string) ([]string, error) {
 			continue
 		}
 		if _, port, err := net.SplitHostPort(a); err != nil || port == "" {
-			return nil, fmt.Errorf("client: address %q is not host:port", a)
+			return nil, wording.Errorf("client: address %q is not host:port", a)
 		}
 		if !slices.Contains(addrs, a) {
 			addrs = append(addrs, a)
@@ -103,7 +103,7 @@ func decodeBody[T any](answer *codec.Command, err error) (*T, error) {
 	}
 	v := new(T)
 	if err := body.Decode(answer.Body, v); err != nil {
-		return nil, fmt.Errorf("client: body of the answer: %w", err)
+		return nil, wording.Errorf("client: body of the answer: %w", err)
 	}
 	return v, nil
 }

@@ -3,11 +3,11 @@ package client
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"strings"
 	"time"
 
 	"skylark/codec"
+	"skylark/internal/wording"
 )
 
 // SendResult is the answer to a send whose message is stored.
@@ -81,11 +81,11 @@ func IsStored(code int) bool {
 // ParseSend reads the answer to a send. A code with which nothing is stored is a *ResponseError.
 func ParseSend(answer *codec.Command) (*SendResult, error) {
 	if !IsStored(answer.Code) {
-		return nil, &ResponseError{Request: codec.ReqSendMessageV2, Code: answer.Code, Remark: answer.Remark}
+		return nil, responseError(codec.ReqSendMessageV2, answer)
 	}
 	var h codec.SendMessageResponseHeader
 	if err := codec.DecodeHeader(answer, &h); err != nil {
-		return nil, fmt.Errorf("client: answer to a send: %w", err)
+		return nil, wording.Errorf("client: answer to a send: %w", err)
 	}
 	return &SendResult{Code: answer.Code, MsgIDs: strings.Split(h.MsgID, ","), QueueID: h.QueueID,
 		QueueOffset: h.QueueOffset, TransactionID: h.TransactionID, RecallHandle: h.RecallHandle}, nil

@@ -3,10 +3,10 @@ package client
 import (
 	"context"
 	"crypto/tls"
-	"fmt"
 	"net"
 
 	"skylark/internal/tlsio"
+	"skylark/internal/wording"
 )
 
 // TLSDialer returns a Dialer that completes a TLS handshake on each connection of d. An empty cfg.ServerName means the
@@ -28,7 +28,7 @@ func TLSDialer(d Dialer, cfg *tls.Config) Dialer {
 		tc := tlsio.Client(nc, named)
 		if err := tc.HandshakeContext(ctx); err != nil {
 			_ = nc.Close()
-			return nil, fmt.Errorf("TLS handshake: %w", err)
+			return nil, wording.Errorf("TLS handshake: %w", err)
 		}
 		return tc, nil
 	})

@@ -3,10 +3,10 @@ package mirror
 import (
 	"cmp"
 	"errors"
-	"fmt"
 
 	"skylark/codec"
 	"skylark/internal/recmark"
+	"skylark/internal/wording"
 	"skylark/store"
 )
 
@@ -133,5 +133,5 @@ func putError(put store.PutResult) error {
 	if put.Status == store.PutOK {
 		return nil
 	}
-	return cmp.Or(put.Err, fmt.Errorf("the store answers %v", put.Status))
+	return cmp.Or(put.Err, wording.Errorf("the store answers %v", put.Status))
 }

@@ -2,7 +2,6 @@ package mirror
 
 import (
 	"errors"
-	"fmt"
 	"sync"
 	"time"
 
@@ -285,7 +284,7 @@ func (w *worker) decode(l *link, res *client.PullResult, keep func(*codec.Record
 	w.messages, w.behind, end = w.messages[:0], w.behind[:0], position{s.next, s.last, s.lastTime}
 	err = w.eachRecord(res.Body, func(rec *codec.Record) error {
 		if rec.QueueOffset < end.next || rec.QueueOffset >= 1<<recmark.OffsetBits {
-			return fmt.Errorf("it has the offset %d", rec.QueueOffset)
+			return wording.Errorf("it has the offset %d", rec.QueueOffset)
 		}
 		if early = check(rec); early != nil {
 			return early
@@ -326,7 +325,7 @@ func (w *worker) eachRecord(b []byte, f func(*codec.Record) error) (err error) {
 			return err
 		}
 		if w.parsed.IsBlank() {
-			return fmt.Errorf("%w: a blank among messages", codec.ErrCorrupt)
+			return wording.Errorf("%w: a blank among messages", codec.ErrCorrupt)
 		}
 		if err := f(&w.parsed); err != nil {
 			return err
@@ -364,7 +363,7 @@ func (r *runner) pace(messages int) error {
 		return r.ctx.Err()
 	case status := <-result:
 		if status != store.PutOK {
-			return fmt.Errorf("this broker cannot make the copies durable: %v", status)
+			return wording.Errorf("this broker cannot make the copies durable: %v", status)
 		}
 	}
 	return nil

@@ -247,7 +247,8 @@ func (a *admission) check(ctx context.Context) (list []newcomer, report *insight
 	for _, n := range list {
 		switch {
 		case n.refusal == nil && n.state.ordinary():
-			report.Topics, report.Warnings = append(report.Topics, n.name), append(report.Warnings, a.ownAttributes(n.name)...)
+			report.Topics = append(report.Topics, n.name)
+			report.Warnings = append(report.Warnings, a.ownAttributes(report.Phrases, n.name)...)
 		case n.refusal != nil && (n.state.ordinary() || codec.IsRetryTopic(n.name)):
 			problems = append(problems, wording.Errorf("topic %s: %v", n.name, n.refusal))
 		case n.refusal != nil:
@@ -257,7 +258,7 @@ func (a *admission) check(ctx context.Context) (list []newcomer, report *insight
 	if len(problems) > 0 {
 		return nil, nil, refuseAll(problems)
 	}
-	onlyHere, err := a.supersede(ctx, list)
+	onlyHere, err := a.supersede(ctx, report.Phrases, list)
 	report.Warnings = limitWarnings(report.Phrases, append(onlyHere, report.Warnings...))
 	return list, report, err
 }

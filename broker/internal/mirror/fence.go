@@ -13,6 +13,7 @@ import (
 	"skylark/codec/body"
 	"skylark/internal/protocol"
 	"skylark/internal/shared/insight"
+	"skylark/internal/wording"
 )
 
 // A broker takes sends whatever a topic's permission, because producers learn of it only with their next route. The mirror
@@ -142,9 +143,10 @@ func (svc *Service) setWritable(names []string, perm int32) error {
 
 // checkForwarding warns if another broker does not take this one's requests.
 func (svc *Service) checkForwarding(ctx context.Context, addr string) *insight.MirrorReport {
-	if _, err := svc.o.Registrar.Client().Do(ctx, addr, codec.NewRequest(codec.ReqGetRetirement)); err != nil {
-		return &insight.MirrorReport{Warnings: []string{"the source cannot forward late requests with its TLS settings and its " +
-			"inner user, so direct clients will pause until their next route: " + err.Error()}}
+	report := &insight.MirrorReport{Phrases: wording.Table{}}
+	if _, err := svc.o.Registrar.Client().Do(ctx, addr, newRequest(codec.ReqGetRetirement, nil, nil)); err != nil {
+		report.Warnings = []string{report.Phrases.Sprintf("the source cannot forward late requests with its TLS settings and "+
+			"its inner user, so direct clients will pause until their next route: %v", err)}
 	}
-	return &insight.MirrorReport{}
+	return report
 }

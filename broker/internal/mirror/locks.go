@@ -10,6 +10,7 @@ import (
 	"skylark/broker/lock"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/wording"
 )
 
 // During a switch, the members of a group are on both sites. So the source goes on deciding who holds an ordered queue, and
@@ -47,8 +48,8 @@ func (svc *Service) ShareLocks(code int, req *lock.Request) (allowed []body.Mess
 	if err != nil && (settled || rec.Retired) {
 		return req.Queues, nil
 	} else if err != nil { // after an error a client keeps what it has, but after an empty list it does not
-		return nil, refusal.Newf(codec.RespServiceNotAvailable, "the source of mirror %s decides on locks: %s", name,
-			shorten(err.Error()))
+		return nil, refusal.Newf(codec.RespServiceNotAvailable, "the source of mirror %s decides on locks: %v", name,
+			wording.Errorf(shortened, err))
 	}
 	return slices.DeleteFunc(slices.Clone(req.Queues), func(q body.MessageQueue) bool {
 		_, mirrored := rec.topics[q.Topic]

@@ -72,7 +72,8 @@ func (svc *Service) omissions(ids wording.Table, src *source, c *catalog, rec *r
 	}
 	if levels := strings.Fields(src.traits.levels); len(levels) > 0 &&
 		!slices.Equal(levels, strings.Fields(svc.o.Config.Store().MessageDelayLevel)) {
-		warnings = append(warnings, "set messageDelayLevel="+src.traits.levels+" as at the source, or delays change with the move")
+		warnings = append(warnings, ids.Sprintf("set messageDelayLevel=%s as at the source, or delays change with the move",
+			src.traits.levels))
 	}
 	if src.traits.hasTimer && !svc.o.Config.Store().TimerWheelEnable {
 		warnings = append(warnings, "set timerWheelEnable=true, or promote --force delivers no timer message")
@@ -174,11 +175,11 @@ func (r *runner) seesAllWaiting(c *catalog) bool {
 }
 
 // ownAttributes warns of those that an existing topic has only here. On the way back, the source may have removed them.
-func (a *admission) ownAttributes(name string) (warnings []string) {
+func (a *admission) ownAttributes(ids wording.Table, name string) (warnings []string) {
 	if t := a.svc.o.Topics.Get(name); t != nil && !a.src.asConsumer() {
 		for _, key := range slices.Sorted(maps.Keys(t.Config.Attributes)) {
 			if _, shared := a.catalog.topics[name].Attributes[key]; !shared {
-				warnings = append(warnings, fmt.Sprintf("topic %s has the attribute %s only here, and keeps it", name, key))
+				warnings = append(warnings, ids.Sprintf("topic %s has the attribute %s only here, and keeps it", name, key))
 			}
 		}
 	}
@@ -187,10 +188,11 @@ func (a *admission) ownAttributes(name string) (warnings []string) {
 
 // permissionWarnings names the topics that take sends at neither site. A promotion cannot keep them so, since the source may
 // have been closed for that very promotion.
-func (r *record) permissionWarnings(c *catalog) (warnings []string) {
+func (r *record) permissionWarnings(ids wording.Table, c *catalog) (warnings []string) {
 	for name, t := range c.topics {
 		if t.Perm&codec.PermWrite == 0 && r.topics[name].State == insight.Mirrored && !r.referral.Moving() {
-			warnings = append(warnings, "topic "+name+" is read-only at the source, but a promotion makes it writable here")
+			warnings = append(warnings,
+				ids.Sprintf("topic %s is read-only at the source, but a promotion makes it writable here", name))
 		}
 	}
 	slices.Sort(warnings)

@@ -1,13 +1,11 @@
 package mirror
 
 import (
-	"fmt"
 	"maps"
 	"math"
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"skylark/codec"
 )
@@ -85,9 +83,4 @@ func originOf(rec *codec.Record) (topic string, millis int64) {
 	}
 	named, _ := rec.Property(codec.PropRetryTopic)
 	return string(named), rec.StoreTimestamp
-}
-
-func purgeWarning(name string, c *catalog) string {
-	return fmt.Sprintf("topic %s has messages here that the source has purged; to follow, run: topic purge %[1]s --before %s",
-		name, time.UnixMilli(c.mirrors.Purged[name]).UTC().Format(time.RFC3339Nano))
 }

@@ -11,6 +11,7 @@ import (
 	"skylark/broker/internal/waiting"
 	"skylark/codec"
 	"skylark/internal/shared/insight"
+	"skylark/internal/wording"
 )
 
 // recallTimeout is below the time that a client waits.
@@ -29,7 +30,7 @@ func (svc *Service) Recall(key waiting.TimerKey, handle func(broker string) stri
 		}
 		if err != nil && !svc.waitsHere(key) {
 			return refusal.Newf(codec.RespServiceNotAvailable, "recall failed, the message may wait at the source of mirror %s: %s",
-				name, shorten(err.Error()))
+				name, wording.Errorf(shortened, err))
 		}
 	}
 	return nil

@@ -99,18 +99,18 @@ func (r *runner) saveRemoved() error {
 
 // warnings also returns the value of insight.Mirror.Unsearchable.
 func (q *removedQueues) warnings(ids wording.Table) (list []string, unsearchable int) {
-	warn := func(format string, args ...any) { list = append(list, ids.Sprintf(format, args...)) }
+	warnf := func(format string, args ...any) { list = append(list, ids.Sprintf(format, args...)) }
 	for _, name := range slices.Sorted(maps.Keys(q.needed)) {
-		warn("topic %s has messages in removed queues; give it %d read queues at the source, so that they can be copied",
+		warnf("topic %s has messages in removed queues; give it %d read queues at the source, so that they can be copied",
 			name, q.needed[name])
 	}
 	if q.failure != nil {
-		warn("keep the source until its removed queues can be checked for messages: %v", q.failure)
+		warnf("keep the source until its removed queues can be checked for messages: %v", q.failure)
 		return list, len(q.known)
 	}
 	const advice = "if a topic ever had more queues, give it that many read queues at the source"
 	if n := q.unproven(); q.drained && len(q.sweepable) == 0 && n > 0 {
-		warn("%d topics cannot be searched for all removed queues with --groups; "+advice, n)
+		warnf("%d topics cannot be searched for all removed queues with --groups; %s", n, advice)
 		return list, n
 	}
 	if q.allocates && q.drained {
@@ -119,14 +119,14 @@ func (q *removedQueues) warnings(ids wording.Table) (list []string, unsearchable
 		unsearchable = len(q.known) - len(q.sweepable)
 	}
 	if unsearchable > 0 {
-		warn("%d topics cannot be searched for all removed queues, because the source keeps its queues in RocksDB or hides "+
-			"its settings; "+advice, unsearchable)
+		warnf("%d topics cannot be searched for all removed queues, because the source keeps its queues in RocksDB or hides "+
+			"its settings; %s", unsearchable, advice)
 	}
 	if n := len(q.unswept()); n > 0 {
-		warn("%d topics are still to be searched for removed queues", n)
+		warnf("%d topics are still to be searched for removed queues", n)
 	} else if left := q.dueFinalSweeps(); len(left) > 0 {
 		percent := (100*(len(q.known)-len(left)) + 100*int(q.covered[left[0]])/topic.MaxQueueNums) / len(q.known)
-		warn("the final search for removed queues is %d%% done, with %d topics left; keep the source", percent, len(left))
+		warnf("the final search for removed queues is %d%% done, with %d topics left; keep the source", percent, len(left))
 	}
 	return list, unsearchable
 }

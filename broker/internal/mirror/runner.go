@@ -66,8 +66,8 @@ type runner struct {
 	forOffsets, forProgress *survey // they wait for their ends
 	progress                progress
 	purgeScan               purgeScan
-	keptGroups              []string          // deleted at the source; see dropGroups
-	changedUsers            map[string]string // how each differs; see compareUsers
+	keptGroups              []string       // deleted at the source; see dropGroups
+	changedUsers            map[string]any // how each differs, as a text; see compareUsers
 	usersComparedAt         time.Time
 	pops                    popTracker
 	written                 map[groupQueue]codec.QueueOffset

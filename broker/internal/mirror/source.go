@@ -6,7 +6,6 @@ import (
 	"crypto/tls"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"strconv"
@@ -169,10 +168,8 @@ func (s *source) addressed(req *codec.Command) *codec.Command {
 
 // newRequest takes nil for no header.
 func newRequest(code int, header any, data []byte) *codec.Command {
-	req := codec.NewRequest(code)
-	if req.Body = data; header != nil {
-		codec.EncodeHeader(req, header)
-	}
+	req := protocol.NewRequest(code, header)
+	req.Body = data
 	return req
 }
 
@@ -222,7 +219,8 @@ type queueKey struct {
 	id    int32
 }
 
-func (k queueKey) String() string { return fmt.Sprintf("queue %d of %s", k.id, k.topic) }
+func (k queueKey) String() string { return k.Wording().Error() }
+func (k queueKey) Wording() error { return wording.Errorf("queue %d of %s", k.id, k.topic) }
 
 func (s *source) pullGroup(topic string) string {
 	if owner, isRetry := strings.CutPrefix(topic, codec.RetryTopicPrefix); isRetry && s.ownersOnly.Load() {

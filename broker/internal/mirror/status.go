@@ -34,6 +34,7 @@ func limitWarnings(ids wording.Table, list []string) []string {
 func (r *runner) describe(s *survey) {
 	ids := wording.Table{}
 	warnings, unsearchable := r.removed.warnings(ids)
+	warnf := func(format string, args ...any) { warnings = append(warnings, ids.Sprintf(format, args...)) }
 	warnings = append(warnings, r.svc.omissions(ids, r.src, s.catalog, r.record())...)
 	if r.pops.blind != nil {
 		warnings = append(warnings, r.src.popWarning(ids, r.pops.blind))
@@ -46,31 +47,33 @@ func (r *runner) describe(s *survey) {
 	omitted := r.omitted(s.catalog)
 	for _, name := range slices.Sorted(slices.Values(r.keptGroups)) {
 		omitted = append(omitted, groupPrefix+name)
-		warnings = append(warnings, groupPrefix+name+" is deleted at the source, and stays here until no queue fails")
+		warnf("group %s is deleted at the source, and stays here until no queue fails", name)
 	}
 	for _, name := range r.lackingOlder() {
 		if !slices.Contains(omitted, name) {
 			omitted = append(omitted, name)
 		}
-		text := "topic " + name + " lacks old messages that the source serves again; wait until they expire there"
+		advice := "wait until they expire there"
 		if r.record().topics[name].exact() {
-			text += ", or delete the topic here to copy it anew"
+			advice = "wait until they expire there, or delete the topic here to copy it anew"
 		}
-		warnings = append(warnings, text)
+		warnf("topic %s lacks old messages that the source serves again; %s", name, advice)
 	}
 	for _, name := range r.unpurged(s.catalog) {
-		omitted, warnings = append(omitted, insight.OmittedPurge+name), append(warnings, purgeWarning(name, s.catalog))
+		omitted = append(omitted, insight.OmittedPurge+name)
+		warnf("topic %s has messages here that the source has purged; to follow, run: topic purge %s --before %s",
+			name, name, time.UnixMilli(s.catalog.mirrors.Purged[name]).UTC().Format(time.RFC3339Nano))
 	}
 	for _, name := range slices.Sorted(maps.Keys(r.heldBack)) {
 		if r.heldBack[name] && r.record().topics[name].exact() {
-			warnings = append(warnings, "some offsets of topic "+name+" wait until its queues, retries and dead letters are copied")
+			warnf("some offsets of topic %s wait until its queues, retries and dead letters are copied", name)
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(r.changedUsers)) {
 		omitted = append(omitted, insight.OmittedUser+name)
-		warnings = append(warnings, insight.OmittedUser+name+" "+r.changedUsers[name])
+		warnf("user %s %v", name, r.changedUsers[name])
 	}
-	warnings = append(warnings, r.record().permissionWarnings(s.catalog)...)
+	warnings = append(warnings, r.record().permissionWarnings(ids, s.catalog)...)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.report.Warnings, r.warningIDs, r.report.Upstream = limitWarnings(ids, warnings), wording.Table{}, s.catalog.upstream()

@@ -38,7 +38,7 @@ func (svc *Service) AddStragglers(list *insight.MirrorList) {
 		if m, r := &list.Mirrors[i], svc.runner(list.Mirrors[i].Name); m.Referral != nil && r != nil && !m.Retired && !m.Ended {
 			var err error
 			if m.Stragglers, err = r.stragglers(); err != nil {
-				m.StragglersUnknown = shorten(err.Error())
+				m.StragglersUnknown = list.Phrases.Sprintf(shortened, err)
 			}
 		}
 	}

@@ -3,7 +3,6 @@ package mirror
 import (
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"math"
 	"slices"
@@ -11,6 +10,7 @@ import (
 	"skylark/broker/internal/waiting"
 	"skylark/client"
 	"skylark/codec"
+	"skylark/internal/wording"
 	"skylark/store"
 	"skylark/store/timer"
 )
@@ -89,7 +89,7 @@ func (svc *Service) findOwnWaiting(topics map[string]bool) (own map[waitingKey]o
 }
 
 // supersede sets the marks for the topics of a new mirror, and warns of the messages that wait only here.
-func (a *admission) supersede(ctx context.Context, list []newcomer) (warnings []string, _ error) {
+func (a *admission) supersede(ctx context.Context, ids wording.Table, list []newcomer) (warnings []string, _ error) {
 	topics := map[string]bool{}
 	for _, n := range list {
 		if n.refusal == nil && heldKinds[n.name] == "" && a.svc.o.Topics.Get(n.name) != nil {
@@ -114,7 +114,7 @@ func (a *admission) supersede(ctx context.Context, list []newcomer) (warnings []
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(left)) {
-		warnings = append(warnings, fmt.Sprintf("%d messages of topic %s wait only here; one that comes due before the promotion "+
+		warnings = append(warnings, ids.Sprintf("%d messages of topic %s wait only here; one that comes due before the promotion "+
 			"stops the copying of its queue", left[name], name))
 	}
 	return warnings, err

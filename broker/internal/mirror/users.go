@@ -106,13 +106,13 @@ func (r *runner) compareUsers(s *survey) {
 	} else if s.began.Sub(r.usersComparedAt) >= retryInterval {
 		changed, err := r.findChangedUsers(rec.Users)
 		if err != nil {
-			changed = map[string]string{"accounts": "cannot be compared with the source's: " + err.Error()}
+			changed = map[string]any{"accounts": wording.Textf("cannot be compared with the source's: %v", err)}
 		}
 		r.changedUsers, r.usersComparedAt = changed, s.began
 	}
 }
 
-func (r *runner) findChangedUsers(known map[string]bool) (map[string]string, error) {
+func (r *runner) findChangedUsers(known map[string]bool) (map[string]any, error) {
 	var users []insight.User
 	if err := r.src.askOptional(r.ctx, codec.ReqAuthListUser, nil, &users); err != nil {
 		return nil, err
@@ -125,7 +125,7 @@ func (r *runner) findChangedUsers(known map[string]bool) (map[string]string, err
 	}); err != nil {
 		return nil, err
 	}
-	changed, added := map[string]string{}, map[string]bool{}
+	changed, added := map[string]any{}, map[string]bool{}
 	for _, own := range r.svc.o.Access.Users(nil, "") {
 		if known[own.Username] {
 			changed[own.Username] = "is deleted at the source, but not here" // unless it is listed
@@ -136,7 +136,7 @@ func (r *runner) findChangedUsers(known map[string]bool) (map[string]string, err
 			added[u.Username] = true
 		}
 	}
-	maps.DeleteFunc(changed, func(_, difference string) bool { return difference == "" })
+	maps.DeleteFunc(changed, func(_ string, difference any) bool { return difference == "" })
 	return changed, r.svc.noteUsers(r.name, added)
 }
 
@@ -182,7 +182,7 @@ func rulesOf(info *body.ACLInfo) (rules []string) {
 func (s *source) askOptional(ctx context.Context, code int, header, into any) error {
 	data, err := s.do(ctx, code, header)
 	if err == nil && len(data) > 0 && body.Decode(data, into) != nil { // the error could quote a password
-		return fmt.Errorf("the response to %s is malformed", codec.RequestCodeName(code))
+		return wording.Errorf("the response to %s is malformed", codec.RequestCodeName(code))
 	}
 	return err
 }

@@ -64,11 +64,11 @@ func TestRemarksOfBrokersHaveIDs(t *testing.T) {
 		"ann", "Topic:*", "127.0.0.1", "no matched policies")
 }
 
-// serverTexts returns the message ids in the source of brokers and console, and all its texts.
-func serverTexts(t *testing.T) (ids, texts map[string]bool) {
+// serverTexts returns the message ids in the source under dirs, and all its texts.
+func serverTexts(t *testing.T, dirs string) (ids, texts map[string]bool) {
 	ids, texts = map[string]bool{}, map[string]bool{}
 	keepsID := regexp.MustCompile(`^(wording|ids)\.|\b(New|[iI]nvalid|notFound|conflict|reply|refuse|error|phrase|text|warn)f$|` +
-		`^(p|lx)\.fail$`)
+		`^(p|lx)\.fail$|^failuref$|\.Phrases\.Sprintf$`)
 	visit := func(n ast.Node) bool {
 		if call, ok := n.(*ast.CallExpr); ok && keepsID.MatchString(types.ExprString(call.Fun)) {
 			for _, arg := range call.Args {
@@ -79,7 +79,7 @@ func serverTexts(t *testing.T) (ids, texts map[string]bool) {
 		}
 		return true
 	}
-	for dir := range strings.FieldsSeq("broker client codec config filter internal store tool/internal/console") {
+	for dir := range strings.FieldsSeq(dirs) {
 		require.NoError(t, filepath.WalkDir("../../../"+dir, func(file string, _ fs.DirEntry, err error) error {
 			if strings.HasSuffix(file, ".go") && !strings.Contains(file, "test") {
 				tree, err := parser.ParseFile(token.NewFileSet(), file, nil, parser.SkipObjectResolution)
@@ -94,7 +94,7 @@ func serverTexts(t *testing.T) (ids, texts map[string]bool) {
 }
 
 func TestEveryTranslatedRemarkIsAnID(t *testing.T) {
-	ids, texts := serverTexts(t)
+	ids, texts := serverTexts(t, "broker client codec config filter internal store tool/internal/console")
 	spellsOutAnArgument := func(key string) bool { // see lookUp in i18n.js
 		for id := range ids {
 			for at := range id {
@@ -114,6 +114,18 @@ func TestEveryTranslatedRemarkIsAnID(t *testing.T) {
 	for _, m := range entries {
 		if key := m[1]; !ids[key] && (!texts[key] || strings.Contains(key, "{}")) && !spellsOutAnArgument(key) {
 			t.Errorf(`no text has the id %q; update its entry, or end the line with "// matched only"`, key)
+		}
+	}
+}
+
+// Without a translation, the page shows an English sentence around Chinese arguments.
+func TestIDsWithArgumentsHaveTranslations(t *testing.T) {
+	ids, _ := serverTexts(t, "broker/internal/mirror broker/internal/consume/pull_check.go")
+	delete(ids, "{} of {}") // its entry spells out errNoMaster
+	known := script(t, "zh-server.js") + script(t, "zh-remarks.js")
+	for id := range ids {
+		if strings.Contains(id, "{}") && prose.MatchString(id) && !strings.Contains(known, `"`+id+`":`) {
+			t.Errorf("zh-server.js lacks %q", id)
 		}
 	}
 }

@@ -46,10 +46,6 @@ export default {
   "client: connection closed: read from {}: {}": '与 {} 的连接已断开：{}',
   "{} answered {} ({}): {}": '{} 返回 {}（{}）：{}',
   "{} answered {} ({})": '{} 返回 {}（{}）',
-  "; line {} has a tab; indent with spaces": '；第 {} 行有制表符，请用空格缩进',
-  "; line {} has a no-break space (U+00A0); use plain spaces": '；第 {} 行有不换行空格（U+00A0），请用普通空格',
-  "; line {} has the blank {}; use plain spaces": '；第 {} 行有空白字符 {}，请用普通空格',
-  "; line {} has a full-width colon (U+FF1A); use a plain one": '；第 {} 行有全角冒号，请用半角冒号',
   "a failover can lose acknowledged messages, because sends do not wait for the replicas that can be elected": '发送不等待可被选为主节点的副本，故障切换可能丢失已确认的消息',
   "set haAckRule=majority and totalReplicas, or allAckInSyncStateSet=true": '请设置 haAckRule=majority 和 totalReplicas，或设置 allAckInSyncStateSet=true',
   "json: unknown field {}": '未知的字段 {}', // matched only: Go
