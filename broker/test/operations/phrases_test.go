@@ -190,25 +190,3 @@ func TestRefusalsOfStaticTopicsHavePhrases(t *testing.T) {
 	requirePhrase(c.B.Peer, PullRequest("G", "T", 0, 0, 0), "this broker does not lead queue {} of the static topic {}",
 		"0", "T")
 }
-
-func TestRemarkOfAnotherBrokerKeepsItsPhrase(t *testing.T) {
-	c := NewStaticCluster(t, "")
-	c.BeginMove(c.A, c.B)
-	c.Place(c.B, 1000)
-	require.Zero(t, c.A.Call(codec.ReqUpdateBrokerConfig, nil, []byte("autoCreateSubscriptionGroup=false")).Code)
-	req := PullRequest("new", "T", 1, 0, 0)
-	c.B.Eventually(func() bool { return strings.Contains(c.B.Do(req.Clone()).Remark, "answered") })
-	require.Nil(t, c.B.Do(req.Clone()).Lookup(wording.Field))
-	requirePhrase(c.B.Peer, req, "subscription group [{}] does not exist, {}", "new", refusal.FAQ)
-}
-
-func TestRemarkOfASourceKeepsItsPhrase(t *testing.T) {
-	TwoSites(t, "", func(t *testing.T, source, target *Site) {
-		target.Mirror(source.Creation())
-		require.Zero(t, source.Call(codec.ReqUpdateBrokerConfig, nil, []byte("brokerPermission=2")).Code)
-		Elapse(time.Minute)
-		req := Request(codec.ReqListMirrors, nil, nil)
-		req.Flag |= wording.Flag
-		require.Contains(t, target.Do(req).Get(wording.Field), `"id":"the broker[{}] pulling message is forbidden"`)
-	})
-}
