@@ -59,11 +59,12 @@ func (svc *Service) AskStart(h *codec.PullMessageHeader, from reactor.Conn, mayB
 	}
 	st, q, at := s.starts(), question(), h.QueueOffset
 	queue := groupQueue{q.Group, q.Topic, q.QueueID}
+	_, settled := st.relayedSince(queue, at)
 	pull, first := st.First(q.Group, q.Topic, q.QueueID, at, svc.o.Clock.Millis())
-	if begin := s.Begin.Load(); begin != nil && !first { // or it would be led back if this broker served it again
+	if begin := s.Begin.Load(); begin != nil && settled && !first { // or it would be led back after a failback
 		begin.Done(h.ConsumerGroup, h.Topic, h.QueueID)
 	}
-	if _, settled := st.relayedSince(queue, at); settled || !first {
+	if settled || !first {
 		return false
 	}
 	settle := func() {

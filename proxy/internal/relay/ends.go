@@ -15,8 +15,8 @@ import (
 // A lite pull consumer without an offset asks for a queue's end before each pull, until one is answered. A broker leads a
 // broadcaster back to its start only if it sees both requests, so the proxy must not hide a failover between them.
 
-// These bound the queues of a client, and its groups in each queue, that are remembered.
-const maxEndQueries, maxFollowers = 2048, 16
+// These bound the queues and groups of a client, and its groups in each queue.
+const maxRemembered, maxFollowers = 2048, 16
 
 var errEndUnchecked = resperr.New(codec.RespServiceNotAvailable,
 	"the proxy has reconnected to the broker since the query for the queue's end; ask again")
@@ -25,6 +25,7 @@ var errEndUnchecked = resperr.New(codec.RespServiceNotAvailable,
 type endQueries struct {
 	mu     sync.Mutex
 	queues map[queueName]*endQuery
+	exempt map[uint64]bool // by the hash of a group; see noteGroups
 }
 
 type endQuery struct {
@@ -57,7 +58,7 @@ func (e *endQueries) note(r *request, k *link) {
 		delete(e.queues, name)
 		return
 	}
-	if e.queues == nil || len(e.queues) >= maxEndQueries {
+	if e.queues == nil || len(e.queues) >= maxRemembered {
 		e.queues = map[queueName]*endQuery{}
 	}
 	name.topic = strings.Clone(name.topic)
@@ -75,26 +76,24 @@ func (e *endQueries) before(r *request, broker string, take bool) *link {
 	defer e.mu.Unlock()
 	q := e.queues[queueName{broker, access.Borrow(h.Topic), h.QueueID}]
 	group := maphash.Bytes(groupSeed, h.ConsumerGroup)
-	if q == nil || slices.Contains(q.followers, group) {
+	if q == nil || e.exempt[group] || len(q.followers) >= maxFollowers || slices.Contains(q.followers, group) {
 		return nil
-	} else if take && len(q.followers) < maxFollowers {
+	} else if take {
 		q.followers = append(q.followers, group)
 	}
 	return q.link
 }
 
-// mayBeLedBack reports whether a pull may come from a broadcaster that subscribes. Any other consumer would
-// begin later if it asked for the end again.
-func (s *session) mayBeLedBack(h *codec.PullMessageHeader) bool {
-	reg := s.registration.Load()
-	if reg == nil {
-		return true
-	}
-	hb := reg.request.args.(*body.HeartbeatData)
+// noteGroups records the groups that do not broadcast or do not subscribe. No broker leads them back, so they would begin
+// later if they asked for the end again.
+func (e *endQueries) noteGroups(hb *body.HeartbeatData) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.exempt = map[uint64]bool{}
 	for _, cd := range hb.ConsumerDataSet {
-		if cd != nil && cd.GroupName == string(h.ConsumerGroup) {
-			return cd.MessageModel == body.Broadcasting && len(cd.SubscriptionDataSet) > 0
+		if cd != nil && len(e.exempt) < maxRemembered &&
+			(cd.MessageModel != body.Broadcasting || len(cd.SubscriptionDataSet) == 0) {
+			e.exempt[maphash.String(groupSeed, cd.GroupName)] = true
 		}
 	}
-	return true
 }

@@ -23,8 +23,7 @@ func (s *session) forward(r *request) {
 			broker = brokers[0]
 		}
 	}
-	if k := s.ends.before(r, broker, true); k != nil && s.mayBeLedBack(r.args.(*codec.PullMessageHeader)) {
-		r.askedOn = k
+	if r.askedOn = s.ends.before(r, broker, true); r.askedOn != nil {
 		s.relay(r, broker, r.finish)
 		return
 	} else if broker != "" {

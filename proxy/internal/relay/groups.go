@@ -45,6 +45,7 @@ func (s *session) register(r *request, at time.Time) {
 // heartbeat goes to all brokers that the client may use. The response has no fields, so the client never leaves its
 // subscriptions out, and the heartbeat can be repeated to a new master.
 func (s *session) heartbeat(r *request) {
+	s.ends.noteGroups(r.args.(*body.HeartbeatData))
 	s.groups.add(func() {
 		var err error
 		s.registrant.Store(r.caller)
