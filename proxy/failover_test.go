@@ -195,8 +195,11 @@ func TestFailoverMakesNewLiteConsumerAskForTheEndAgain(t *testing.T) {
 	}
 	beat := codec.NewRequest(codec.ReqHeartBeat)
 	beat.Body, _ = body.Encode(&body.HeartbeatData{ClientID: "c", ConsumerDataSet: []*body.ConsumerData{
+		{GroupName: "H", ConsumeType: body.ConsumeActively, MessageModel: body.Clustering},
 		{GroupName: "Shared", ConsumeType: body.ConsumeActively, MessageModel: body.Clustering}}})
 	require.Zero(t, <-begin(beat))
+	require.Zero(t, <-begin(protocol.NewRequest(codec.ReqUnregisterClient,
+		&codec.UnregisterClientRequestHeader{ClientID: "c", ConsumerGroup: "H"})))
 	interrupted, otherGroup, clustering, afterSeek := pull("G", 1), pull("H", 1), pull("Shared", 1), pull("G", 2)
 	for range cap(arrived) {
 		<-arrived

@@ -97,3 +97,10 @@ func (e *endQueries) noteGroups(hb *body.HeartbeatData) {
 		}
 	}
 }
+
+// forgetGroup lets a group start again with another model.
+func (e *endQueries) forgetGroup(name string) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	delete(e.exempt, maphash.String(groupSeed, name))
+}

@@ -63,6 +63,7 @@ func (s *session) heartbeat(r *request) {
 }
 
 func (s *session) unregister(r *request) {
+	s.ends.forgetGroup(r.args.(*codec.UnregisterClientRequestHeader).ConsumerGroup)
 	s.groups.add(func() {
 		s.register(nil, time.Time{}) // repeating it would bring the group back
 		_, err := s.gather(r, s.allBrokers())
