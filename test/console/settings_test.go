@@ -128,10 +128,10 @@ func TestRemarksAndAuditInChinese(t *testing.T) {
 	assert.Contains(t, b.eval(`return said(refused.error)`), `操作 "a: b" 无效`, "the id comes from the broker")
 	b.eval(`import('/i18n.js').then(m => window.remember = m.remember)`)
 	assert.Equal(t, "嵌套超过 9 层", b.eval(`return said('nested deeper than 9')`), "a text without an id is matched")
-	assert.Equal(t, "source a: 主题 t 不存在", b.eval(`remember({
-		'source a: Topic t does not exist': {id: 'source {}: {}', args: ['a', 'Topic t does not exist']},
+	assert.Equal(t, "example a: 主题 t 不存在", b.eval(`remember({
+		'example a: Topic t does not exist': {id: 'example {}: {}', args: ['a', 'Topic t does not exist']},
 		'Topic t does not exist': {id: 'Topic {} does not exist', args: ['t']}});
-		return said('source a: Topic t does not exist')`), "the texts in an untranslated sentence go by their ids")
+		return said('example a: Topic t does not exist')`), "the texts in an untranslated sentence go by their ids")
 }
 
 func TestComposedTextsInChinese(t *testing.T) {
