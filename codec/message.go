@@ -4,9 +4,10 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"math"
 	"net/netip"
+
+	"skylark/internal/crc"
 )
 
 // Limits of a record's variable parts in bytes. The limit of the body, maxMessageSize, is the store's and the broker's.
@@ -141,7 +142,7 @@ func appendRecord(dst []byte, m *Message, magic uint32, q QueueOffset, p PhyOffs
 }
 
 // BodyCRC is the checksum of a record's body: CRC-32 (IEEE) without the sign bit.
-func BodyCRC(body []byte) uint32 { return crc32.ChecksumIEEE(body) & math.MaxInt32 }
+func BodyCRC(body []byte) uint32 { return crc.IEEE(body) & math.MaxInt32 }
 
 // isIPv6 tells whether a host takes 16 bytes. IPv4 in IPv6 form is what a dual-stack socket reports for an
 // IPv4 peer.

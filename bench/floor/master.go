@@ -2,13 +2,13 @@ package main
 
 import (
 	"encoding/binary"
-	"hash/crc32"
 	"slices"
 	"strconv"
 	"sync"
 
 	"skylark/client"
 	"skylark/codec"
+	"skylark/internal/crc"
 	"skylark/reactor"
 	"skylark/zerocopy"
 )
@@ -80,7 +80,7 @@ func (m *master) OnFrames(c reactor.Conn, frames []codec.Frame, out *reactor.Out
 		}
 		switch req.Code {
 		case codec.ReqSendMessageV2, codec.ReqSendBatchMessage:
-			sums[len(sends)], sends = crc32.ChecksumIEEE(f.Body), append(sends, f)
+			sums[len(sends)], sends = crc.IEEE(f.Body), append(sends, f)
 			out.SetBuffer(appendHeader(out.Buffer(), sendHeader, req.Opaque, 0))
 		case codec.ReqPullMessage:
 			m.pull(req.Opaque, out)

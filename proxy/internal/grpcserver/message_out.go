@@ -13,6 +13,7 @@ import (
 	v2 "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 
 	"skylark/codec"
+	"skylark/internal/crc"
 )
 
 // outgoing is a record on its way to a client.
@@ -149,7 +150,7 @@ func appendDigest(dst, payload []byte, language codec.LanguageCode) []byte {
 	var sum [md5.Size]byte
 	switch language {
 	case codec.LanguageJava, codec.LanguageGo, codec.LanguagePython, codec.LanguageRust:
-		binary.BigEndian.PutUint32(sum[:], crc32.ChecksumIEEE(payload))
+		binary.BigEndian.PutUint32(sum[:], crc.IEEE(payload))
 	}
 	kind, size := v2.DigestType_CRC32, crc32.Size
 	if sum[0] < 0x10 {
