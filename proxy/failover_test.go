@@ -213,4 +213,7 @@ func TestFailoverMakesNewLiteConsumerAskForTheEndAgain(t *testing.T) {
 	assert.Equal(t, codec.RespServiceNotAvailable, <-pull("G", 0), "the former master has answered its query")
 	ask(codec.ReqGetMaxOffset, 0)
 	assert.Equal(t, codec.RespPullRetryImmediately, <-pull("G", 0))
+	assert.Equal(t, codec.RespServiceNotAvailable, <-pull("H", 0), "the later query may be another group's")
+	ask(codec.ReqGetMaxOffset, 0)
+	assert.Equal(t, codec.RespPullRetryImmediately, <-pull("H", 0))
 }
