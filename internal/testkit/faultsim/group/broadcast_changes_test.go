@@ -2,6 +2,7 @@ package group
 
 import (
 	"fmt"
+	"maps"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -173,6 +174,24 @@ func TestBroadcasterIsForwardedOnceItHasToldItsStart(t *testing.T) {
 			elapse(time.Second)
 		}
 		return next
+	})
+}
+
+func TestFailbackRepeatsNothingThatABroadcasterWasForwarded(t *testing.T) {
+	singleRun(t, majority+syncFlush+guarded, func(r *rig, former *machine) {
+		a := newAudience(newWorld(r), former)
+		a.world.audience, a.routed = a, 1
+		b := a.members[0]
+		b.read(0) // only its first heartbeat
+		next := a.mustHandOver(former)
+		a.publish(next, 0)
+		b.readAt(former)
+		forwarded := maps.Clone(b.got)
+		a.must(next, request(codec.ReqHandover, &codec.HandoverRequestHeader{To: a.epochs(former).BrokerID, WaitMillis: 3000}, nil))
+		b.readAt(a.awaitService())
+		if len(forwarded) != 5 || !maps.Equal(forwarded, b.got) {
+			a.fatalf("wrong answer: the member got %v, and after the failback %v", forwarded, b.got)
+		}
 	})
 }
 
