@@ -21,7 +21,7 @@ import (
 
 // Limits of a connection.
 const (
-	// MaxQueues bounds what is noted, about 100 bytes each; the queues beyond begin as in Java.
+	// MaxQueues bounds what is noted, about 100 bytes each. The start in further queues is found by time.
 	MaxQueues = 1024
 	// MaxEarly are the first pulls of which the queues are kept, to tell a new consumer from an old one; after them nothing
 	// more is noted.

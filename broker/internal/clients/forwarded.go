@@ -75,7 +75,7 @@ func (svc *Service) AskStart(h *codec.PullMessageHeader, from reactor.Conn, mayB
 		}
 		st.mu.Lock()
 		defer st.mu.Unlock()
-		if _, settled := st.relayed[queue]; !settled && !r.Postponed && len(st.relayed) < maxStarts {
+		if _, settled := st.relayed[queue]; !settled && !r.Postponed && st.makeRoom(len(st.relayed), queue) {
 			st.relayed[queue] = start
 		}
 	}
@@ -90,7 +90,7 @@ func (svc *Service) askLiteStart(q Question) (asking bool) {
 	from, group, topic, id := q.Conn, q.Group, q.Topic, q.QueueID
 	st, now := SessionOf(from).starts(), svc.o.Clock.Millis()
 	st.mu.Lock()
-	p, e := putBounded(st.positions, groupQueue{group, topic, id}), st.endsOf(topic, id)
+	p, e := putBounded(st, st.positions, groupQueue{group, topic, id}), st.endsOf(topic, id)
 	unplaced := e.askedAfter(max(p.served, p.forwarded))
 	p.firstPullAt = cmp.Or(p.firstPullAt, now)
 	needsReport, asked := unplaced && p.owedSince == 0, p.asked
@@ -120,7 +120,7 @@ func (st *Starts) relayedSince(queue groupQueue, at codec.QueueOffset) (_ Start,
 	if ok && (st.begun[queue] || start.at != at) {
 		start.Start, st.relayed[queue], st.begun[queue] = Start{}, relayedStart{}, true
 	}
-	return start.Start, ok || len(st.relayed) >= maxStarts
+	return start.Start, ok || !st.makeRoom(len(st.relayed), queue)
 }
 
 // RelayedStarts returns the Starts of the clients that a former master forwards on a connection. A full table starts over,
@@ -133,7 +133,7 @@ func (s *Session) RelayedStarts() *Starts {
 	}
 	st.forwarded.mu.Lock()
 	defer st.forwarded.mu.Unlock()
-	if len(st.forwarded.begun) >= maxStarts/2 { // the rest is for the pulls that are under way
+	if len(st.forwarded.begun) >= baseQueues/2 { // the rest is for the pulls that are under way
 		clear(st.forwarded.begun)
 		st.forwarded.forgetful = true
 	}
@@ -153,7 +153,7 @@ func (svc *Service) DescribeMember(h *codec.PullMessageHeader, from reactor.Conn
 	m.Stored = Reported(from, queue.group, queue.topic).Resumes(h.QueueID, h.QueueOffset, lite)
 	if lite {
 		changeStarts(from, func(st *Starts) {
-			p := putBounded(st.positions, queue)
+			p := putBounded(st, st.positions, queue)
 			// A refusal would make it forget its seek, so it has not been asked whether that was its own.
 			m.Start, m.Stored = p.start, m.Stored || !p.asked && st.endsOf(queue.topic, h.QueueID).sought
 			if m.Broadcaster == "" && svc.o.Clock.Millis()-p.firstPullAt >= HeartbeatWaitMillis {

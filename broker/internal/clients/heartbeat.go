@@ -208,9 +208,7 @@ func (svc *Service) noteBroadcastStart(cl conn.Client, cd *body.ConsumerData) {
 	if cd.MessageModel != body.Broadcasting {
 		return
 	}
-	if st := SessionOf(cl.Conn); st != nil { // so that its first pulls are told from later ones
-		st.starts()
-	}
+	ExpectBroadcast(cl.Conn)
 	switch cd.ConsumeFromWhere {
 	case body.FromLastOffset, body.FromLastOffsetMinWhenBoot, body.FromMaxOffset:
 	default:

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"maps"
 	"math"
-	"strings"
 
 	"skylark/codec"
 	"skylark/reactor"
@@ -75,25 +74,6 @@ func (st *Starts) forgetGroup(group string) {
 	maps.DeleteFunc(st.broadcasts, func(t groupTopic, _ subscribed) bool { return t.group == group })
 }
 
-// putBounded forgets an arbitrary entry of a full table. A query is needed only until the next pull.
-func putBounded[V any](table map[groupQueue]*V, key groupQueue) *V {
-	v := table[key]
-	if v != nil {
-		return v
-	}
-	for other := range table {
-		if len(table) < maxStarts {
-			break
-		}
-		delete(table, other)
-	}
-	if v = new(V); max(len(key.group), len(key.topic)) <= codec.MaxRetryTopicLength {
-		key.group, key.topic = strings.Clone(key.group), strings.Clone(key.topic)
-		table[key] = v
-	}
-	return v
-}
-
 func (st *Starts) endsOf(topic string, id int32) askedEnds {
 	if e := st.ends[groupQueue{"", topic, id}]; e != nil {
 		return *e
@@ -114,7 +94,7 @@ func changeStarts(c reactor.Conn, change func(*Starts)) {
 func NoteEnd(c reactor.Conn, topic string, id int32, end codec.QueueOffset) {
 	changeStarts(c, func(st *Starts) {
 		st.queries++
-		e := putBounded(st.ends, groupQueue{"", topic, id})
+		e := putBounded(st, st.ends, groupQueue{"", topic, id})
 		if e.serial, e.sought, e.seeking, e.remote = st.queries, e.seeking, false, end < 0; end >= 0 {
 			e.first, e.previous, e.last = min(cmp.Or(e.first, end), end), e.last, end
 		}
@@ -123,12 +103,12 @@ func NoteEnd(c reactor.Conn, topic string, id int32, end codec.QueueOffset) {
 
 // NoteFirstOffset records that a client has asked for the first offset of a queue.
 func NoteFirstOffset(c reactor.Conn, topic string, id int32) {
-	changeStarts(c, func(st *Starts) { putBounded(st.ends, groupQueue{"", topic, id}).seeking = true })
+	changeStarts(c, func(st *Starts) { putBounded(st, st.ends, groupQueue{"", topic, id}).seeking = true })
 }
 
 // NoteNoOffset records that a client was told that its group has no offset in a queue.
 func NoteNoOffset(c reactor.Conn, group, topic string, id int32) {
-	changeStarts(c, func(st *Starts) { putBounded(st.positions, groupQueue{group, topic, id}).noOffset = true })
+	changeStarts(c, func(st *Starts) { putBounded(st, st.positions, groupQueue{group, topic, id}).noOffset = true })
 }
 
 // BeginsGroup reports, once, that a pull is at the queue's end because its clustering group has no offset.
@@ -160,7 +140,7 @@ type LitePull struct {
 func (st *Starts) Unplaced(group, topic string, id int32, at codec.QueueOffset, now int64) (_ LitePull, ok bool) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	p, e := putBounded(st.positions, groupQueue{group, topic, id}), st.endsOf(topic, id)
+	p, e := putBounded(st, st.positions, groupQueue{group, topic, id}), st.endsOf(topic, id)
 	atEnd := at == e.last || at == e.previous || !p.hasNext && e.include(at) || e.remote && e.serial > p.forwarded
 	if !e.askedAfter(p.served) || !atEnd {
 		p.follow(e, now)
@@ -181,7 +161,7 @@ func (st *Starts) Unplaced(group, topic string, id int32, at codec.QueueOffset, 
 func (st *Starts) Place(group, topic string, id int32, next codec.QueueOffset, since int64, subscribes bool) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	p := putBounded(st.positions, groupQueue{group, topic, id})
+	p := putBounded(st, st.positions, groupQueue{group, topic, id})
 	p.begin(since)
 	p.served, p.next, p.hasNext, p.subscribes = st.queries, next, true, p.subscribes || subscribes
 }
@@ -190,7 +170,7 @@ func (st *Starts) Place(group, topic string, id int32, next codec.QueueOffset, s
 func (st *Starts) IdleSince(group, topic string, id int32) (since int64, known bool) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	p := putBounded(st.positions, groupQueue{group, topic, id})
+	p := putBounded(st, st.positions, groupQueue{group, topic, id})
 	if p.fresh {
 		return p.owedSince, p.subscribes
 	}

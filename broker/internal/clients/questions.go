@@ -26,8 +26,11 @@ const (
 	longTimeout = 14 * time.Second
 	// silentMillis is how long a client is not asked again after it has given no useful answer.
 	silentMillis = 30_000
-	// maxReports bounds the groups and topics of one connection that are remembered.
+	// maxReports bounds the groups and topics of one connection that have a report of their own. The further
+	// topics of a group share one.
 	maxReports = 256
+	// maxWaiting bounds the pulls that wait for one answer.
+	maxWaiting = 2048
 	// goSDKVersion is in every request of Apache's Go SDK.
 	goSDKVersion = 317
 )
@@ -86,13 +89,18 @@ type Question struct {
 // reports holds the answers of one connection.
 type reports struct {
 	mu    sync.Mutex
-	table map[groupTopic]*report
+	table map[groupTopic]*report // a shared one has no topic
+}
+
+func (rs *reports) find(group, topic string) *report {
+	return cmp.Or(rs.table[groupTopic{group, topic}], rs.table[groupTopic{group: group}])
 }
 
 type groupTopic struct{ group, topic string }
 
 type report struct {
 	Report
+	shared         bool       // see maxReports
 	waiting        []Question // not empty while the client is being asked
 	outdated       bool       // the answer that is under way may be that of a consumer that has stopped
 	askFrom        int64      // steady ms
@@ -104,7 +112,7 @@ func Reported(c reactor.Conn, group, topic string) (last Report) {
 	if s := SessionOf(c); s != nil {
 		s.reports.mu.Lock()
 		defer s.reports.mu.Unlock()
-		if r := s.reports.table[groupTopic{group, topic}]; r != nil {
+		if r := s.reports.find(group, topic); r != nil {
 			last = r.Report
 		}
 	}
@@ -160,7 +168,7 @@ func (svc *Service) request(s *Session, r *report, q Question) {
 		if timedOut && !awaited {
 			answer = Report{hurried: true}
 		} else if info != nil {
-			answer = svc.readReport(info, q)
+			answer = svc.readReport(info, q, r.shared)
 		}
 		answered, next := s.reports.settle(r, answer, awaited, clock.Steady(svc.o.Clock))
 		for _, a := range answered {
@@ -178,13 +186,16 @@ func (rs *reports) join(q Question, now int64) (r *report, first bool) {
 	if rs.table == nil {
 		rs.table = map[groupTopic]*report{}
 	}
-	key := groupTopic{q.Group, q.Topic}
-	if rs.table[key] == nil && len(rs.table) < maxReports {
-		rs.table[key] = &report{askFrom: now}
+	if r = rs.find(q.Group, q.Topic); r == nil && len(rs.table) < maxReports {
+		r = &report{askFrom: now}
+		rs.table[groupTopic{q.Group, q.Topic}] = r
+	} else if r == nil && len(rs.table) < maxReports+conn.MaxGroupsPerConn {
+		r = &report{askFrom: now, shared: true}
+		rs.table[groupTopic{group: q.Group}] = r
 	}
-	if r = rs.table[key]; r == nil || now < r.askFrom && !(r.hurried && q.awaited) {
+	if r == nil || now < r.askFrom && !(r.hurried && q.awaited) {
 		return nil, false
-	} else if len(r.waiting) >= maxStarts {
+	} else if len(r.waiting) >= maxWaiting {
 		r.Postponed = true // until the answer that is under way
 		return nil, false
 	}
@@ -211,7 +222,7 @@ func (rs *reports) settle(r *report, answer Report, awaited bool, now int64) (an
 	var open []Question
 	for _, q := range r.waiting {
 		_, listed := answer.Stored[q.QueueID] // it may have taken the queue after it wrote the answer
-		if !q.repeated && (!listed && answer.Started > 0 || answer.hurried && q.awaited) {
+		if !q.repeated && (!listed && !answer.partial && answer.Started > 0 || answer.hurried && q.awaited) {
 			q.repeated = true
 			open, next = append(open, q), &q
 		} else {

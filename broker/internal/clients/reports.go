@@ -41,6 +41,8 @@ type Report struct {
 	// Unread has the queues from which it has got no message since it took them. It is true for those that it took at
 	// its start. It may have held and read the others before.
 	Unread map[int32]bool
+	// partial says that Stored and Unread had no room for all queues. Each may then be unread.
+	partial bool
 	// Postponed says that the client cannot answer yet. That holds for at most HeartbeatWaitMillis.
 	Postponed bool
 	// overdue says that an SDK has not answered in that time. It then gets all that it could be owed.
@@ -49,13 +51,16 @@ type Report struct {
 	hurried bool
 }
 
-func (svc *Service) readReport(info *body.ConsumerRunningInfo, asked Question) Report {
-	r := Report{Unread: map[int32]bool{}, Stored: map[int32]codec.QueueOffset{}}
+// readReport leaves out what differs between topics if the report is shared.
+func (svc *Service) readReport(info *body.ConsumerRunningInfo, asked Question, shared bool) Report {
+	r := Report{Unread: map[int32]bool{}, Stored: map[int32]codec.QueueOffset{}, partial: shared}
+	var version int64
 	for _, sd := range info.SubscriptionSet {
-		if sd != nil && sd.Topic == asked.Topic && sd.SubVersion >= asked.Version &&
+		if !shared && sd != nil && sd.Topic == asked.Topic && sd.SubVersion >= asked.Version &&
 			len(sd.SubString)+len(sd.ExpressionType) <= maxReportedBytes {
 			sd.TagsSet, sd.CodeSet = nil, nil                      // they follow from the expression
 			r.Sub, _ = conn.NewSubscription(cloneSubscription(sd)) // its pulls get the error
+			version = sd.SubVersion
 		}
 	}
 	created, _ := strconv.ParseInt(info.Properties[body.RunningConsumerStartTimestamp], 10, 64)
@@ -66,19 +71,22 @@ func (svc *Service) readReport(info *body.ConsumerRunningInfo, asked Question) R
 	early, blind := !pushes && model == "", info.Properties[body.RunningConsumeOrderly] == "true" && from == ""
 	if pushes && from != string(body.FromTimestamp) || early {
 		r.Started = created
-	} else if from == string(body.FromLastOffset) && model == string(body.Broadcasting) && r.Sub != nil {
-		r.Subscribed = max(created, r.Sub.Data.SubVersion)
+	} else if from == string(body.FromLastOffset) && model == string(body.Broadcasting) && len(info.SubscriptionSet) > 0 {
+		r.Subscribed = max(created, version)
 	}
 	for mq, q := range info.MQTable {
 		here := mq.BrokerName == svc.o.Config.Broker().BrokerName ||
 			strings.HasPrefix(mq.BrokerName, codec.LogicalQueueBrokerPrefix)
-		if here && mq.Topic == asked.Topic && q != nil && !q.Dropped && len(r.Stored) < maxUnread {
+		if !here || mq.Topic != asked.Topic || q == nil || q.Dropped {
+			continue
+		}
+		if mq.QueueID == asked.QueueID && q.LastPullTimestamp > 0 {
+			r.adjustClock(asked.millis - q.LastPullTimestamp)
+		}
+		if r.partial = shared || len(r.Stored) >= maxUnread; !r.partial {
 			r.Stored[mq.QueueID] = codec.QueueOffset(q.CommitOffset)
 			if blind || early || isUnread(q) {
 				r.Unread[mq.QueueID] = !blind && isUnread(q) && q.LastLockTimestamp-created <= startMillis
-			}
-			if mq.QueueID == asked.QueueID && q.LastPullTimestamp > 0 {
-				r.adjustClock(asked.millis - q.LastPullTimestamp)
 			}
 		}
 	}
@@ -96,7 +104,8 @@ func (r *Report) adjustClock(age int64) {
 
 // Resumes reports whether a first pull may continue from an offset that the consumer has stored.
 func (r Report) Resumes(id int32, at codec.QueueOffset, maySeek bool) bool {
-	return r.Stored[id] > 0 && (!maySeek || r.Stored[id] == at) || r.overdue
+	stored, listed := r.Stored[id]
+	return stored > 0 && (!maySeek || stored == at) || r.partial && !listed && !maySeek || r.overdue
 }
 
 // Start returns from when on a consumer is owed the messages of a queue: from its creation, if it has got none of them.
@@ -106,10 +115,11 @@ func (r Report) Start(id int32, pull FirstPull) (s Start) {
 		return Start{Since: pull.Horizon}
 	}
 	atStart, unread := r.Unread[id]
-	if pull.Unchecked && (pull.AtEnd || r.Started >= pull.Horizon) { // it may have read only what follows a gap
+	// A consumer that was served unchecked may have read only what follows a gap.
+	if (pull.Unchecked || r.partial) && (pull.AtEnd || r.Started >= pull.Horizon) {
 		atStart, unread = true, true
 	}
-	if r.Started > 0 && unread {
+	if r.Started > 0 && (unread || r.partial) {
 		if s.SinceIfNew = max(r.Started, pull.Horizon); atStart || pull.AtEnd && !pull.Added {
 			s.Since = s.SinceIfNew
 		}

@@ -25,6 +25,7 @@ var (
 
 // Session is the broker's state for one connection.
 type Session struct {
+	conn   reactor.Conn
 	opened int64 // steady ms
 	closed atomic.Bool
 	// toMaster is set if the broker was master when the connection was opened.
@@ -78,7 +79,7 @@ func (svc *Service) Connect(c reactor.Conn) error {
 	if !svc.o.Self.Ready.Load() {
 		return errNotReady
 	}
-	s := &Session{opened: clock.Steady(svc.o.Clock), toMaster: !svc.o.Self.IsSlave()}
+	s := &Session{conn: c, opened: clock.Steady(svc.o.Clock), toMaster: !svc.o.Self.IsSlave()}
 	s.Begin.Store(&broadcast.Begin{})
 	c.SetContext(s)
 	svc.activity.connect.Add(1)

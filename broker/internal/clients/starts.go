@@ -10,8 +10,7 @@ import (
 	"skylark/reactor"
 )
 
-// Starts knows the queues in which the client on a connection would begin too late. Each table but returns has at most
-// maxStarts entries.
+// Starts knows the queues in which the client on a connection would begin too late. makeRoom bounds the tables of queues.
 type Starts struct {
 	mu         sync.Mutex
 	broadcasts map[groupTopic]subscribed
@@ -24,9 +23,11 @@ type Starts struct {
 	relayed    map[groupQueue]relayedStart
 	forwarded  *Starts // see RelayedStarts
 	forgetful  bool    // begun has been cleared
-}
 
-const maxStarts = 2 * broadcast.MaxQueues
+	conn         reactor.Conn // nil in RelayedStarts
+	mayBroadcast bool
+	extraQueues  int // beyond baseQueues
+}
 
 // subscribed is the first heartbeat of a broadcasting consumer. It will begin later queues at their ends.
 type subscribed struct {
@@ -41,7 +42,7 @@ func (s *Session) starts() *Starts {
 	if s.Starts.Load() == nil {
 		s.Starts.CompareAndSwap(nil, &Starts{broadcasts: map[groupTopic]subscribed{}, ends: map[groupQueue]*askedEnds{},
 			begun: map[groupQueue]bool{}, recorded: map[groupQueue]bool{}, returns: map[returnKey]Return{},
-			relayed: map[groupQueue]relayedStart{}, positions: map[groupQueue]*position{}})
+			relayed: map[groupQueue]relayedStart{}, positions: map[groupQueue]*position{}, conn: s.conn})
 	}
 	return s.Starts.Load()
 }
@@ -73,12 +74,8 @@ func (s *Session) broadcasts(group string) bool {
 	return false
 }
 
-// ExpectBroadcast prepares for the first pulls of a broadcasting consumer whose heartbeat has not come on this connection.
-func ExpectBroadcast(c reactor.Conn) {
-	if s := SessionOf(c); s != nil {
-		s.starts()
-	}
-}
+// ExpectBroadcast prepares for the first pulls of a broadcasting consumer.
+func ExpectBroadcast(c reactor.Conn) { changeStarts(c, func(st *Starts) { st.mayBroadcast = true }) }
 
 // FirstPull describes a broadcasting consumer's first pull of a queue on a connection.
 type FirstPull struct {
@@ -101,14 +98,15 @@ type FirstPull struct {
 func (st *Starts) First(group, topic string, id int32, at codec.QueueOffset, now int64) (_ FirstPull, ok bool) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	if st.begun[groupQueue{group, topic, id}] || len(st.begun) >= maxStarts {
+	queue := groupQueue{group, topic, id}
+	if st.mayBroadcast = true; st.begun[queue] || !st.makeRoom(len(st.begun), queue) {
 		return FirstPull{}, false
 	}
 	ends, s := st.endsOf(topic, id), st.broadcasts[groupTopic{group, topic}]
 	if !s.pushes { // it may choose its offsets
 		s.millis = 0
 	}
-	p := putBounded(st.positions, groupQueue{group, topic, id})
+	p := putBounded(st, st.positions, queue)
 	p.firstPullAt, at = cmp.Or(p.firstPullAt, now), min(at, cmp.Or(p.unchecked, at))
 	return FirstPull{HeartbeatAt: s.millis, AtEnd: ends.include(at) || ends.remote, NewQueue: id >= s.queues, Added: s.added,
 		From: at, Unchecked: p.unchecked > 0, Horizon: p.firstPullAt - maxDiscoveryMillis, MayHaveBegun: st.forgetful}, true
@@ -117,7 +115,8 @@ func (st *Starts) First(group, topic string, id int32, at codec.QueueOffset, now
 // NoteUnchecked records a pull of a group that has sent no heartbeat, in case it is the first one of a new broadcaster.
 func NoteUnchecked(c reactor.Conn, group, topic string, id int32, at codec.QueueOffset, now int64) {
 	changeStarts(c, func(st *Starts) {
-		p := putBounded(st.positions, groupQueue{group, topic, id})
+		st.mayBroadcast = true
+		p := putBounded(st, st.positions, groupQueue{group, topic, id})
 		if p.firstPullAt == 0 {
 			p.firstPullAt, p.unchecked = now, at
 		}
@@ -142,7 +141,8 @@ func (st *Starts) Begun(group, topic string, id int32) {
 func (st *Starts) Recorded(group, topic string, id int32) bool {
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	return st.recorded[groupQueue{group, topic, id}] || len(st.recorded) >= maxStarts
+	queue := groupQueue{group, topic, id}
+	return st.recorded[queue] || !st.makeRoom(len(st.recorded), queue)
 }
 
 // NoteRecorded follows a call of Recorded that returned false.

@@ -122,21 +122,27 @@ func (c *slowJava) read(at codec.QueueOffset) {
 	require.FailNow(c.t, "it does not reach the end")
 }
 
-// runSlowJava creates a consumer after the messages "old" and "early", in a plain and in a static topic.
+// newSlowJava creates a consumer after the messages "old" and "early".
+func newSlowJava(t *testing.T, static bool) *slowJava {
+	b, _ := StartWaiting(t, "serverChannelMaxIdleTimeSeconds=1000\n")
+	if b.CreateTopic("T", 2, 6); static {
+		require.Zero(t, b.Do(StaticRequest(t, "T", 1, 2, swapQueues)).Code)
+	}
+	c := &slowJava{t: t, b: b, queues: map[int]body.ProcessQueueInfo{}}
+	c.send("old")
+	Elapse(3 * time.Minute)
+	c.send("early")
+	c.Peer = b.Dial()
+	c.created, c.Serve = time.Now(), c.report
+	return c
+}
+
+// runSlowJava runs the steps in a plain and in a static topic.
 func runSlowJava(t *testing.T, name string, steps func(*slowJava), want ...string) {
 	for _, static := range []bool{false, true} {
 		t.Run(fmt.Sprint(name, ", static=", static), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				b, _ := StartWaiting(t, "serverChannelMaxIdleTimeSeconds=1000\n")
-				if b.CreateTopic("T", 2, 6); static {
-					require.Zero(t, b.Do(StaticRequest(t, "T", 1, 2, swapQueues)).Code)
-				}
-				c := &slowJava{t: t, b: b, queues: map[int]body.ProcessQueueInfo{}}
-				c.send("old")
-				Elapse(3 * time.Minute)
-				c.send("early")
-				c.Peer = b.Dial()
-				c.created, c.Serve = time.Now(), c.report
+				c := newSlowJava(t, static)
 				steps(c)
 				require.Equal(t, want, c.got)
 			})

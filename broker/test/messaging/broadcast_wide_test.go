@@ -1,0 +1,66 @@
+package messaging_test
+
+import (
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	. "skylark/broker/internal/brokertest"
+	"skylark/codec"
+	"skylark/codec/body"
+)
+
+// beginElsewhere has the consumer begin a queue other than the one that the test watches.
+func (c *slowJava) beginElsewhere(topic string, id int, end codec.QueueOffset) {
+	c.MustCall(codec.ReqGetMaxOffset, &codec.GetMaxOffsetRequestHeader{Topic: topic, QueueID: int32(id)}, nil)
+	answer := c.Do(PullWith("g", topic, id, end, func(h *codec.PullMessageHeader) {
+		if h.SysFlag, h.SuspendTimeoutMillis = h.SysFlag|codec.PullFlagSuspend, 1; c.lite {
+			h.SysFlag |= codec.PullFlagLitePull
+		}
+	}))
+	require.Contains(c.t, []int{codec.RespPullNotFound, codec.RespPullRetryImmediately}, answer.Code, answer.Remark)
+}
+
+func TestBroadcasterWithManyQueuesGetsAllSinceItsStart(t *testing.T) {
+	for name, widen := range map[string]func(*slowJava){
+		"topics": func(c *slowJava) {
+			for i := range 260 {
+				c.b.CreateTopic(fmt.Sprint("U", i), 1, 6)
+				c.b.MustSend(fmt.Sprint("U", i), 0, "", "other")
+				Elapse(10 * time.Millisecond)
+				c.beginElsewhere(fmt.Sprint("U", i), 0, 1)
+			}
+		},
+		"queues of another topic": func(c *slowJava) {
+			c.b.CreateTopic("U", 2100, 6)
+			for id := range 2100 {
+				c.beginElsewhere("U", id, 0)
+			}
+		},
+		"queues of the same topic": func(c *slowJava) {
+			c.b.CreateTopic("T", 20_000, 6)
+			for id := range 20_000 {
+				c.change(id, func(*body.ProcessQueueInfo, int64) {})
+			}
+		},
+	} {
+		for _, lite := range []bool{false, true} {
+			t.Run(fmt.Sprint(name, ", lite=", lite), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					c := newSlowJava(t, false)
+					c.lite = lite
+					c.send("first")
+					c.beat()
+					widen(c)
+					c.AskEnd()
+					c.send("second")
+					c.read(3)
+					require.Equal(t, []string{"first", "second"}, c.got)
+				})
+			})
+		}
+	}
+}
