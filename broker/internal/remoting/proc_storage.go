@@ -77,7 +77,7 @@ func (p *storageProcessor) setColdLimits(r *rpc.Request) response {
 	}
 	for group, v := range thresholds {
 		if err := p.cold.Set(group, v); err != nil {
-			return failure(codec.RespSystemError, err.Error()).worded(err)
+			return failureIf(err, codec.RespSystemError)
 		}
 		p.log.Info("cold read threshold set", "group", group, "bytes", v, "remote", r.Conn().RemoteAddr())
 	}

@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"path/filepath"
 	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -112,7 +113,8 @@ func TestEveryTranslatedRemarkIsAnID(t *testing.T) {
 	entries := regexp.MustCompile(`(?m)^  "(.*)": '.*',$`).FindAllStringSubmatch(script(t, "zh-remarks.js")+vague, -1)
 	require.NotEmpty(t, entries)
 	for _, m := range entries {
-		if key := m[1]; !ids[key] && (!texts[key] || strings.Contains(key, "{}")) && !spellsOutAnArgument(key) {
+		if key := strings.ReplaceAll(m[1], `\"`, `"`); !ids[key] && (!texts[key] || strings.Contains(key, "{}")) &&
+			!spellsOutAnArgument(key) {
 			t.Errorf(`no text has the id %q; update its entry, or end the line with "// matched only"`, key)
 		}
 	}
@@ -120,11 +122,11 @@ func TestEveryTranslatedRemarkIsAnID(t *testing.T) {
 
 // Without a translation, the page shows an English sentence around Chinese arguments.
 func TestIDsWithArgumentsHaveTranslations(t *testing.T) {
-	ids, _ := serverTexts(t, "broker/internal/mirror broker/internal/consume/pull_check.go")
+	ids, _ := serverTexts(t, "broker client codec config filter internal/shared store")
 	delete(ids, "{} of {}") // its entry spells out errNoMaster
 	known := script(t, "zh-server.js") + script(t, "zh-remarks.js")
 	for id := range ids {
-		if strings.Contains(id, "{}") && prose.MatchString(id) && !strings.Contains(known, `"`+id+`":`) {
+		if strings.Contains(id, "{}") && prose.MatchString(id) && !strings.Contains(known, strconv.Quote(id)+":") {
 			t.Errorf("zh-server.js lacks %q", id)
 		}
 	}
