@@ -74,8 +74,12 @@ func (s *settings) measureOrder(ctx context.Context) error {
 		return err
 	}
 	lines := [][]string{{"", "Messages a second", "CPU, µs a message"}}
-	for _, g := range groups {
-		lines = append(lines, []string{g.title, number(runner.Median(g.rates)), number(runner.Median(g.cpu))})
+	for i, g := range groups {
+		rate, cpu := number(runner.Median(g.rates)), number(runner.Median(g.cpu))
+		if i > 0 {
+			rate, cpu = rate+ratioText(groups[0].rates, g.rates), cpu+ratioText(groups[0].cpu, g.cpu)
+		}
+		lines = append(lines, []string{g.title, rate, cpu})
 	}
 	text := runner.Table(1, lines) +
 		fmt.Sprintf("\nMedians of %d rounds on %d cores. The key was blocked %d messages ago.\n",

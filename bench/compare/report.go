@@ -110,8 +110,8 @@ func (t *table) cells(r row, f figure) []string {
 		cell := ""
 		if v := r.values(name, f); len(v) > 0 {
 			cell = number(runner.Median(v))
-			if ratio, ok := runner.Paired(r.values(t.columns[0], f), v); ok && i > 0 {
-				cell += fmt.Sprintf(" (%.2f ±%.0f %%)", ratio.Mean, 100*(ratio.High/ratio.Mean-1))
+			if i > 0 {
+				cell += ratioText(r.values(t.columns[0], f), v)
 			}
 		}
 		line = append(line, cell)
@@ -125,4 +125,12 @@ func number(v float64) string {
 		return fmt.Sprintf("%.0f", v)
 	}
 	return fmt.Sprintf("%#.2g", v)
+}
+
+// ratioText is a divided by b in parentheses, with its confidence interval. It is empty for a single round.
+func ratioText(a, b []float64) string {
+	if ratio, ok := runner.Paired(a, b); ok {
+		return fmt.Sprintf(" (%.2f ±%.0f %%)", ratio.Mean, 100*(ratio.High/ratio.Mean-1))
+	}
+	return ""
 }
