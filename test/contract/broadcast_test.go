@@ -2,6 +2,7 @@ package contract
 
 import (
 	"fmt"
+	"maps"
 
 	"github.com/stretchr/testify/require"
 
@@ -17,31 +18,57 @@ type listener struct {
 	offsets    map[int32]codec.QueueOffset
 	got        map[int]bool
 	ledBack    bool
+	filtered   bool
+	checked    int // how many messages it has read or passed over
+	reset      bool
 }
 
 // addListeners leaves out the kinds of topic whose records are not messages of the topic's own queues.
 func (c *cell) addListeners() {
 	for i := 0; i < 2 && c.pulls && c.kind.name != "static" && c.kind.name != "lite" && c.kind.name != "batch"; i++ {
 		c.listeners = append(c.listeners,
-			&listener{reconnects: i == 1, offsets: map[int32]codec.QueueOffset{}, got: map[int]bool{}})
+			&listener{reconnects: i == 1, filtered: i == 1, offsets: map[int32]codec.QueueOffset{}, got: map[int]bool{}})
 	}
 }
 
-// listen has each listener read to the end. The one that reconnects has a filter, and the other has none.
+// listen has each listener read to the end. One has a filter, and the other has none.
 func (c *cell) listen() {
 	for _, l := range c.listeners {
 		via, filter := c.sys.client, "*"
+		if l.filtered {
+			filter = (&message{}).tag()
+		}
 		if l.reconnects {
-			via, filter = client.New(client.Options{CallTimeout: patience, Log: quiet}), (&message{}).tag()
+			via = client.New(client.Options{CallTimeout: patience, Log: quiet})
 			defer via.Close()
 		}
 		c.greet(via, fmt.Sprint("listener-", l.reconnects), filter, "CONSUME_FROM_FIRST_OFFSET")
 		for _, at := range c.pulledQueues() {
 			l.read(c, via, at.id, filter)
 		}
-		for _, m := range c.messages {
+		for _, m := range c.messages[l.checked:] {
 			require.Equal(c.t, filter == "*" || !m.unwanted, l.got[m.id], "whether the listener with %s got %+v", filter, *m)
 		}
+		l.checked, l.reset, l.ledBack = len(c.messages), false, l.ledBack && c.recreated
+	}
+}
+
+// swapFilters narrows the filter of one listener, and widens that of the other.
+func (c *cell) swapFilters() {
+	c.listen()
+	for _, l := range c.listeners {
+		l.filtered = !l.filtered
+	}
+}
+
+// rewindListeners resets their group to the offsets that the queues had before a message.
+func (c *cell) rewindListeners(to map[place]codec.QueueOffset, first int) {
+	if c.listen(); len(c.listeners) > 0 {
+		c.resetTo("all-"+c.group, to)
+	}
+	for _, l := range c.listeners {
+		maps.DeleteFunc(l.got, func(id int, _ bool) bool { return id >= first })
+		l.checked, l.reset = first, true
 	}
 }
 
@@ -90,10 +117,11 @@ func (l *listener) read(c *cell, via *client.Client, queueID int32, filter strin
 			return
 		}
 		l.ledBack = l.ledBack || res.Code == codec.RespPullOffsetMoved
-		require.True(c.t, !l.ledBack || c.recreated, "a listener is moved in queue %d", queueID)
+		require.True(c.t, !l.ledBack || c.recreated || l.reset, "a listener is moved in queue %d", queueID)
 		require.NoError(c.t, client.EachRecord(res.Body, func(rec *codec.Record) error {
 			m := c.messageOf(rec.Body)
 			require.False(c.t, l.got[m.id] && !l.ledBack, "it comes again: %+v", *m)
+			require.True(c.t, filter == "*" || !m.unwanted, "it does not match the filter: %+v", *m)
 			l.got[m.id] = true
 			return nil
 		}))

@@ -174,16 +174,21 @@ func (c *cell) replay() {
 	}
 	c.sendToEachKey(false)
 	c.drain()
-	for at, end := range ends {
-		at.id /= int32(len(c.brokers())) // a reset names the physical queue
-		c.do(at.broker, codec.ReqInvokeBrokerToResetOffset,
-			&codec.ResetOffsetRequestHeader{Group: c.group, Topic: at.topic, QueueID: at.id, Offset: &end}, nil)
-	}
+	c.rewindListeners(ends, first)
+	c.resetTo(c.group, ends)
 	for _, m := range c.messages[first:] {
 		m.acked = false
 	}
 	c.mayBeMoved = true
 	c.awaitLag()
+}
+
+func (c *cell) resetTo(group string, offsets map[place]codec.QueueOffset) {
+	for at, offset := range offsets {
+		at.id /= int32(len(c.brokers())) // a reset names the physical queue
+		c.do(at.broker, codec.ReqInvokeBrokerToResetOffset,
+			&codec.ResetOffsetRequestHeader{Group: group, Topic: at.topic, QueueID: at.id, Offset: &offset}, nil)
+	}
 }
 
 // makeTopicAgain deletes the topic under its consumer.
@@ -231,6 +236,7 @@ func (c *cell) changeFilter() {
 	if c.kind.name == "lite" || c.kind.name == "batch" && c.pulls { // the broker does not filter those
 		return
 	}
+	c.swapFilters()
 	c.filter = (&message{}).tag()
 	c.sendSome()
 	c.sendToEachKey(true)
