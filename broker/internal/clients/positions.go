@@ -140,6 +140,7 @@ type LitePull struct {
 func (st *Starts) Unplaced(group, topic string, id int32, at codec.QueueOffset, now int64) (_ LitePull, ok bool) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
+	st.mayBroadcast = true
 	p, e := putBounded(st, st.positions, groupQueue{group, topic, id}), st.endsOf(topic, id)
 	atEnd := at == e.last || at == e.previous || !p.hasNext && e.include(at) || e.remote && e.serial > p.forwarded
 	if !e.askedAfter(p.served) || !atEnd {

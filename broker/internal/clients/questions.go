@@ -29,8 +29,6 @@ const (
 	// maxReports bounds the groups and topics of one connection that have a report of their own. The further
 	// topics of a group share one.
 	maxReports = 256
-	// maxWaiting bounds the pulls that wait for one answer.
-	maxWaiting = 2048
 	// goSDKVersion is in every request of Apache's Go SDK.
 	goSDKVersion = 317
 )
@@ -88,8 +86,9 @@ type Question struct {
 
 // reports holds the answers of one connection.
 type reports struct {
-	mu    sync.Mutex
-	table map[groupTopic]*report // a shared one has no topic
+	mu      sync.Mutex
+	table   map[groupTopic]*report // a shared one has no topic
+	waiting int                    // in all reports
 }
 
 func (rs *reports) find(group, topic string) *report {
@@ -195,11 +194,11 @@ func (rs *reports) join(q Question, now int64) (r *report, first bool) {
 	}
 	if r == nil || now < r.askFrom && !(r.hurried && q.awaited) {
 		return nil, false
-	} else if len(r.waiting) >= maxWaiting {
+	} else if len(r.waiting) > 0 && rs.waiting >= maxQueues {
 		r.Postponed = true // until the answer that is under way
 		return nil, false
 	}
-	r.waiting = append(r.waiting, q)
+	r.waiting, rs.waiting = append(r.waiting, q), rs.waiting+1
 	return r, len(r.waiting) == 1
 }
 
@@ -236,6 +235,6 @@ func (rs *reports) settle(r *report, answer Report, awaited bool, now int64) (an
 	} else {
 		maps.Copy(answer.Stored, r.Stored)
 	}
-	r.Report, r.waiting = answer, open
+	r.Report, r.waiting, rs.waiting = answer, open, rs.waiting-len(answered)
 	return answered, next
 }

@@ -116,7 +116,8 @@ func (r Report) Start(id int32, pull FirstPull) (s Start) {
 	}
 	atStart, unread := r.Unread[id]
 	// A consumer that was served unchecked may have read only what follows a gap.
-	if (pull.Unchecked || r.partial) && (pull.AtEnd || r.Started >= pull.Horizon) {
+	if pull.Unchecked && (pull.AtEnd || r.Started >= pull.Horizon) ||
+		r.partial && (pull.AtEnd || r.Started+startMillis >= pull.Horizon) {
 		atStart, unread = true, true
 	}
 	if r.Started > 0 && (unread || r.partial) {

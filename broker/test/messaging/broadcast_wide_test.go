@@ -24,6 +24,13 @@ func (c *slowJava) beginElsewhere(topic string, id int, end codec.QueueOffset) {
 	require.Contains(c.t, []int{codec.RespPullNotFound, codec.RespPullRetryImmediately}, answer.Code, answer.Remark)
 }
 
+func (c *slowJava) takeManyQueues() {
+	c.b.CreateTopic("T", 8000, 6)
+	for id := range 8000 {
+		c.change(id, func(*body.ProcessQueueInfo, int64) {})
+	}
+}
+
 func TestBroadcasterWithManyQueuesGetsAllSinceItsStart(t *testing.T) {
 	for name, widen := range map[string]func(*slowJava){
 		"topics": func(c *slowJava) {
@@ -40,12 +47,7 @@ func TestBroadcasterWithManyQueuesGetsAllSinceItsStart(t *testing.T) {
 				c.beginElsewhere("U", id, 0)
 			}
 		},
-		"queues of the same topic": func(c *slowJava) {
-			c.b.CreateTopic("T", 20_000, 6)
-			for id := range 20_000 {
-				c.change(id, func(*body.ProcessQueueInfo, int64) {})
-			}
-		},
+		"queues of the same topic": (*slowJava).takeManyQueues,
 	} {
 		for _, lite := range []bool{false, true} {
 			t.Run(fmt.Sprint(name, ", lite=", lite), func(t *testing.T) {
@@ -63,4 +65,33 @@ func TestBroadcasterWithManyQueuesGetsAllSinceItsStart(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestLiteBroadcasterAsksForManyEndsBeforeItsHeartbeat(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newSlowJava(t, false)
+		c.lite = true
+		c.send("first")
+		c.b.CreateTopic("U", 10_000, 6)
+		c.AskEnd()
+		require.Equal(t, codec.RespSubscriptionNotExist, c.Do(c.request(0, 3)).Code)
+		for id := range int32(10_000) {
+			c.MustCall(codec.ReqGetMaxOffset, &codec.GetMaxOffsetRequestHeader{Topic: "U", QueueID: id}, nil)
+		}
+		c.read(3)
+		require.Equal(t, []string{"first"}, c.got)
+	})
+}
+
+func TestBroadcasterWithManyQueuesBeginsAfterAnOutage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newSlowJava(t, false)
+		Elapse(30 * time.Second)
+		c.send("first")
+		c.takeManyQueues()
+		Elapse(100 * time.Second)
+		c.beat()
+		c.read(3)
+		require.Equal(t, []string{"first"}, c.got)
+	})
 }
