@@ -25,6 +25,10 @@ func changeScenarios(skylark string) (list []scenario) {
 				return "nothing missed"
 			}})
 		}
+		list = append(list, scenario{"change-" + kind + "-late", 5 * time.Minute, func(s *scope) string {
+			(&changing{scope: s, topic: s.id("T"), group: s.id("GID"), option: option}).lateTopic()
+			return "each once"
+		}})
 	}
 	return append(list, scenario{"change-poll-broadcast-resize", 5 * time.Minute, func(s *scope) string {
 		c := &changing{scope: s, skylark: skylark, topic: s.topic(2), member: &received{}}
@@ -90,6 +94,17 @@ func (c *changing) run(args ...string) {
 func (c *changing) visitor() {
 	must(c.join("B").c.Shutdown())
 	c.expect(c.send("after", 8))
+}
+
+// lateTopic subscribes after Start, which refuses a topic without a route. The member starts at the end of its queues.
+func (c *changing) lateTopic() {
+	c.member = &received{c: c.consumer(c.group, c.option, consumer.WithConsumeFromWhere(consumer.ConsumeFromLastOffset))}
+	must(c.member.c.Start())
+	c.member.subscribe(c.topic, all)
+	c.create(c.topic, 2)
+	c.expect(c.send("first", 8))
+	c.expect(c.send("after", 4))
+	check(c.member.size() == 12, "%d deliveries of %v", c.member.size(), c.member.set())
 }
 
 func (c *changing) resize() {

@@ -124,13 +124,17 @@ func (s *scope) pullConsumer(topic string, o ...consumer.Option) rocketmq.PullCo
 // collect starts a consumer that keeps what it gets.
 func (s *scope) collect(group, topic string, sel consumer.MessageSelector, o ...consumer.Option) *received {
 	r := &received{c: s.consumer(group, o...)}
+	r.subscribe(topic, sel)
+	must(r.c.Start())
+	return r
+}
+
+func (r *received) subscribe(topic string, sel consumer.MessageSelector) {
 	must(r.c.Subscribe(topic, sel,
 		func(_ context.Context, m ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
 			r.take(m)
 			return consumer.ConsumeSuccess, nil
 		}))
-	must(r.c.Start())
-	return r
 }
 
 // received is what a push consumer got, with the time of each message.

@@ -18,6 +18,7 @@ import java.util.ArrayList;
 import java.util.Collections;
 import java.util.List;
 import java.util.TreeSet;
+import java.util.concurrent.CopyOnWriteArrayList;
 
 /** The scenarios of the Java SDK for the gRPC protocol. */
 public final class GrpcMain {
@@ -70,7 +71,12 @@ public final class GrpcMain {
         Harness.add("dead", 150, GrpcMain::dead);
         Harness.add("fifo", 120, GrpcMain::fifo);
         if (System.getenv("ORDER_BY_KEY") != null) Harness.add("keyed", 150, GrpcMain::keyed);
-        if (System.getenv("CHANGE_WITH") != null) Harness.add("change-all", 300, GrpcMain::routineChanges);
+        if (System.getenv("CHANGE_WITH") != null) {
+            Harness.add("change-all", 300, GrpcMain::routineChanges);
+            Harness.add("change-visitor", 300, GrpcMain::visitor);
+            Harness.add("change-filter", 300, GrpcMain::rollingFilter);
+            Harness.add("change-late", 300, GrpcMain::lateTopic);
+        }
         Harness.add("delay", 120, GrpcMain::delay);
         Harness.add("transaction", 120, GrpcMain::transaction);
         Harness.add("lite", 120, GrpcMain::lite);
@@ -308,6 +314,79 @@ public final class GrpcMain {
         s.admin("group reset GROUP -t TOPIC --to earliest -y");
         until(60000, "the messages after the reset", awaited::isEmpty);
         return "nothing missed";
+    }
+
+    /** Sends each body with its first letter as the tag. */
+    private static void sendTagged(Scenario s, Producer p, String... bodies) throws Exception {
+        for (String body : bodies) p.send(s.message(body).setTag(body.substring(0, 1)).build());
+    }
+
+    /** Acknowledges the next messages, whose sorted bodies must be these. */
+    private static void expect(SimpleConsumer c, String... bodies) throws Throwable {
+        List<MessageView> got = new ArrayList<>();
+        until(40000, String.join(" ", bodies), () -> got.addAll(c.receive(16, LONG)) && got.size() >= bodies.length);
+        eq(List.of(bodies), got.stream().map(GrpcMain::text).sorted().toList(), "messages");
+        for (MessageView m : got) c.ack(m);
+    }
+
+    /** A member with another tag comes and goes, and leaves no filter behind. */
+    private static String visitor(Scenario s) throws Throwable {
+        s.admin("topic create TOPIC -q 1");
+        s.admin("group create GROUP");
+        Producer p = s.producer();
+        List<String> got = new CopyOnWriteArrayList<>();
+        s.push(new FilterExpression("A"), m -> got.add(text(m)) ? ConsumeResult.SUCCESS : null);
+        sendTagged(s, p, "A0");
+        until(60000, "the message before the visit", () -> got.contains("A0"));
+        try (SimpleConsumer visitor = s.simple(new FilterExpression("B"))) {
+            nothing(visitor, 1);
+        }
+        for (int i = 1; i <= 3; i++) { // one at a time, since the first may answer a receive from before the visit
+            String body = "A" + i;
+            sendTagged(s, p, "B" + i, body);
+            until(60000, body + " after the visit", () -> got.contains(body));
+        }
+        eq(List.of("A0", "A1", "A2", "A3"), got, "messages");
+        return "" + got;
+    }
+
+    /** In a deploy from tag A to B, each member has its own filter. A reset recovers what the old one has passed over. */
+    private static String rollingFilter(Scenario s) throws Throwable {
+        s.admin("topic create TOPIC -q 1");
+        s.admin("group create GROUP");
+        Producer p = s.producer();
+        SimpleConsumer old = s.simple(new FilterExpression("A"));
+        sendTagged(s, p, "A0");
+        expect(old, "A0");
+        SimpleConsumer next = s.simple(new FilterExpression("B"));
+        sendTagged(s, p, "C1", "B1");
+        expect(next, "B1");
+        sendTagged(s, p, "B2", "A2");
+        expect(old, "A2");
+        sendTagged(s, p, "B3");
+        old.close();
+        sendTagged(s, p, "A4", "B4");
+        expect(next, "B3", "B4");
+        s.admin("group reset GROUP -t TOPIC --to earliest -y");
+        expect(next, "B1", "B2", "B3", "B4");
+        nothing(next, 1);
+        return "each by its own filter";
+    }
+
+    /** The SDK needs a route to start. A standalone server creates the topic for it, but a separate proxy does not. */
+    private static String lateTopic(Scenario s) throws Throwable {
+        s.admin("group create GROUP");
+        if (Harness.env("PREFIX", "").equals("cluster")) {
+            Throwable e = fails("a start without the topic", () -> s.simple(FilterExpression.SUB_ALL) != null);
+            while (e.getCause() != null) e = e.getCause();
+            eq("NotFoundException", e.getClass().getSimpleName(), Harness.brief(e));
+            s.admin("topic create TOPIC -q 4");
+        }
+        SimpleConsumer c = s.simple(FilterExpression.SUB_ALL);
+        sendTagged(s, s.producer(), "A0", "A1", "A2", "A3");
+        expect(c, "A0", "A1", "A2", "A3");
+        nothing(c, 1);
+        return "each once";
     }
 
     private static String delay(Scenario s) throws Throwable {

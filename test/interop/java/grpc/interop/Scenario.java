@@ -76,11 +76,15 @@ final class Scenario {
     }
 
     void push(MessageListener listener) throws Exception {
+        push(FilterExpression.SUB_ALL, listener);
+    }
+
+    void push(FilterExpression e, MessageListener listener) throws Exception {
         keep(
                 API.newPushConsumerBuilder()
                         .setClientConfiguration(conf())
                         .setConsumerGroup(group)
-                        .setSubscriptionExpressions(Map.of(topic, FilterExpression.SUB_ALL))
+                        .setSubscriptionExpressions(Map.of(topic, e))
                         .setMessageListener(listener)
                         .build());
     }
