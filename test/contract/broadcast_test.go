@@ -122,6 +122,7 @@ func (l *listener) read(c *cell, via *client.Client, queueID int32, filter strin
 			m := c.messageOf(rec.Body)
 			require.False(c.t, l.got[m.id] && !l.ledBack, "it comes again: %+v", *m)
 			require.True(c.t, filter == "*" || !m.unwanted, "it does not match the filter: %+v", *m)
+			require.False(c.t, l.reset && m.id < l.checked, "the reset has gone too far: %+v", *m)
 			l.got[m.id] = true
 			return nil
 		}))

@@ -187,7 +187,8 @@ func TestFailbackRepeatsNothingThatABroadcasterWasForwarded(t *testing.T) {
 		a.publish(next, 0)
 		b.readAt(former)
 		forwarded := maps.Clone(b.got)
-		a.must(next, request(codec.ReqHandover, &codec.HandoverRequestHeader{To: a.epochs(former).BrokerID, WaitMillis: 3000}, nil))
+		id := a.epochs(former).BrokerID
+		a.must(next, request(codec.ReqHandover, &codec.HandoverRequestHeader{To: id, WaitMillis: 3000}, nil))
 		b.readAt(a.awaitService())
 		if len(forwarded) != 5 || !maps.Equal(forwarded, b.got) {
 			a.fatalf("wrong answer: the member got %v, and after the failback %v", forwarded, b.got)
