@@ -60,11 +60,7 @@ func (s *settings) measureCurve(ctx context.Context, fsync bool) error {
 	}
 	c.Stolen = d.Stolen
 	fmt.Fprintf(os.Stderr, "%s %s: %v\n", c.Target, flushTitle(fsync), c.Latency)
-	f, err := os.OpenFile(s.curves, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o644)
-	if err != nil {
-		return err
-	}
-	return errors.Join(json.NewEncoder(f).Encode(c), f.Close())
+	return appendResult(s.curves, c)
 }
 
 func (s *settings) latency(ctx context.Context, fsync bool) (l bench.Latency, err error) {
@@ -90,19 +86,9 @@ func (s *settings) latency(ctx context.Context, fsync bool) (l bench.Latency, er
 }
 
 func (s *settings) drawCurves() error {
-	text, err := os.ReadFile(s.curves)
+	curves, err := readResults[curve](s.curves)
 	if err != nil {
 		return err
-	}
-	var curves []curve
-	for line := range bytes.Lines(text) {
-		curves = append(curves, curve{})
-		if err := json.Unmarshal(line, &curves[len(curves)-1]); err != nil {
-			return fmt.Errorf("%s: %w", s.curves, err)
-		}
-	}
-	if len(curves) == 0 {
-		return fmt.Errorf("%s has no curve", s.curves)
 	}
 	fmt.Print(curveTable(curves))
 	return errors.Join(replaceSection(s.docs, "latency", curveTable(curves)),

@@ -25,6 +25,7 @@ type settings struct {
 	rounds     int
 	scale      float64
 	curves     string
+	orderRows  string
 	duration   time.Duration
 	production production
 	secureDir  string
@@ -39,21 +40,25 @@ func main() {
 
 func run(ctx context.Context) (err error) {
 	var s settings
-	part := flag.String("part", "single", "the name of a table; latency or latency-flush: a curve; draw")
+	part := flag.String("part", "single", "the name of a table; latency or latency-flush: a curve; draw; order-table")
 	list := flag.String("targets", "", "NAME=ADDR@PID[+PID...] of Skylark and its peers, by comma")
 	flag.StringVar(&s.kafkaJars, "kafka-jars", "bin/peers/kafka", "`directory` with Kafka's tools")
 	flag.StringVar(&s.docs, "docs", "docs/manual", "`directory` of performance.md and its charts")
 	flag.IntVar(&s.rounds, "rounds", 5, "measured rounds of each workload")
 	flag.Float64Var(&s.scale, "scale", 0.5, "factor of all counts")
 	flag.StringVar(&s.curves, "curves", "curves.jsonl", "`file` that collects the curves until they are drawn")
+	flag.StringVar(&s.orderRows, "order-rows", "order.jsonl", "`file` that collects the rows of -part order for order-table")
 	flag.DurationVar(&s.duration, "duration", 5*time.Minute, "of the load for one curve")
 	minutes := flag.Int("soak", 0, "run the soak test for so many `minutes` instead")
 	inSync := flag.Int("await-in-sync", 0, "only wait until the target, a controller, has so many `replicas` in sync")
 	flag.StringVar(&s.secureDir, "secure-dir", "", "`directory` of 'skylark secure init', if that controller needs TLS")
 	s.production.addFlags()
 	flag.Parse()
-	if *part == "draw" {
+	switch *part {
+	case "draw":
 		return s.drawCurves()
+	case "order-table":
+		return s.writeOrderTable()
 	}
 	if s.targets, err = suite.ParseTargets(*list); err != nil || s.rounds < 1 {
 		return errors.Join(errors.New("want -targets and at least one round"), err)

@@ -29,61 +29,76 @@ const (
 	roundMessages = int64(orderConsumers*orderRound/handlerTime) + 32*orderConsumers
 )
 
+// orderRow is a row of the table, with a figure for each round.
+type orderRow struct {
+	Title      string
+	Rates, CPU []float64
+}
+
 // orderedGroup is a group of consumers that each receive up to 32 messages, and handle and acknowledge them one by one.
 type orderedGroup struct {
-	title  string
+	row    orderRow
 	target suite.Target
 	client *client.Client
 	name   string
 	scope  string // "" for no order
 	// last is the offset of the last message of each key that was handled, plus one.
-	last       [orderKeys]atomic.Int64
-	rates, cpu []float64
+	last [orderKeys]atomic.Int64
 }
 
-// measureOrder writes the table of the order by key. Skylark's groups that order by key first consume a long backlog.
+// orderBacklog is how many messages the groups that order by key consume before they are measured.
+func (s *settings) orderBacklog() int64 { return int64(2_000_000 * s.scale) }
+
+// measureOrder adds the rows of the first target to the file of rows.
 func (s *settings) measureOrder(ctx context.Context) error {
-	backlog, perGroup := int64(2_000_000*s.scale), int64(s.rounds+1)*roundMessages
+	t := s.targets[0]
+	var o bench.Options
+	s.production.apply(&o, t)
+	c := client.New(client.Options{Credentials: o.Credentials, TLS: o.TLS, CallTimeout: time.Minute})
+	defer c.Close()
 	var groups []*orderedGroup
-	for i, t := range s.targets {
-		var o bench.Options
-		s.production.apply(&o, t)
-		c := client.New(client.Options{Credentials: o.Credentials, TLS: o.TLS, CallTimeout: time.Minute})
-		defer c.Close()
-		add := func(title, name, scope string) {
-			groups = append(groups, &orderedGroup{title: t.Name + title, target: t, client: c, name: name, scope: scope})
-		}
-		count := perGroup
-		if i == 0 {
-			add(", order by key", "by_key", "key")
-			add(", order by key, one key blocked", "blocked", "key")
-			add(", no order", "plain", "")
-			count += backlog + roundMessages
-		}
-		add(", order by queue", "by_queue", "queue")
-		if err := sendKeyed(ctx, c, t.Addr, count); err != nil {
-			return err
-		}
+	add := func(title, name, scope string) {
+		groups = append(groups, &orderedGroup{row: orderRow{Title: t.Name + title}, target: t, client: c, name: name, scope: scope})
+	}
+	count := int64(s.rounds+1) * roundMessages
+	if t.Name != rocketMQ {
+		add(", order by key", "by_key", "key")
+		add(", order by key, one key blocked", "blocked", "key")
+		add(", no order", "plain", "")
+		count += s.orderBacklog() + roundMessages
+	}
+	add(", order by queue", "by_queue", "queue")
+	if err := sendKeyed(ctx, c, t.Addr, count); err != nil {
+		return err
 	}
 	err := runner.Rounds[*orderedGroup]{Count: s.rounds, Targets: groups,
-		Warm:    func(g *orderedGroup) error { return g.prepare(ctx, backlog) },
+		Warm:    func(g *orderedGroup) error { return g.prepare(ctx, s.orderBacklog()) },
 		Measure: func(_ int, g *orderedGroup) error { return g.measure(ctx) },
-		Failed:  func(g *orderedGroup, err error) error { return fmt.Errorf("%s: %w", g.title, err) },
+		Failed:  func(g *orderedGroup, err error) error { return fmt.Errorf("%s: %w", g.row.Title, err) },
 	}.Run()
+	for i := 0; i < len(groups) && err == nil; i++ {
+		err = appendResult(s.orderRows, groups[i].row)
+	}
+	return err
+}
+
+// writeOrderTable compares the first of the collected rows with the others.
+func (s *settings) writeOrderTable() error {
+	rows, err := readResults[orderRow](s.orderRows)
 	if err != nil {
 		return err
 	}
 	lines := [][]string{{"", "Messages a second", "CPU, µs a message"}}
-	for i, g := range groups {
-		rate, cpu := number(runner.Median(g.rates)), number(runner.Median(g.cpu))
+	for i, r := range rows {
+		rate, cpu := number(runner.Median(r.Rates)), number(runner.Median(r.CPU))
 		if i > 0 {
-			rate, cpu = rate+ratioText(groups[0].rates, g.rates), cpu+ratioText(groups[0].cpu, g.cpu)
+			rate, cpu = rate+ratioText(rows[0].Rates, r.Rates), cpu+ratioText(rows[0].CPU, r.CPU)
 		}
-		lines = append(lines, []string{g.title, rate, cpu})
+		lines = append(lines, []string{r.Title, rate, cpu})
 	}
 	text := runner.Table(1, lines) +
 		fmt.Sprintf("\nMedians of %d rounds on %d cores. The key was blocked %d messages ago.\n",
-			s.rounds, runtime.NumCPU(), backlog)
+			len(rows[0].Rates), runtime.NumCPU(), s.orderBacklog())
 	fmt.Print(text)
 	return replaceSection(s.docs, "order", text)
 }
@@ -143,8 +158,8 @@ func (g *orderedGroup) measure(ctx context.Context) error {
 		return over
 	})
 	after, unknown := runner.CPU(processes(g.target)...)
-	g.rates = append(g.rates, float64(inTime.Load())/orderRound.Seconds())
-	g.cpu = append(g.cpu, float64((after-before).Microseconds())/float64(done))
+	g.row.Rates = append(g.row.Rates, float64(inTime.Load())/orderRound.Seconds())
+	g.row.CPU = append(g.row.CPU, float64((after-before).Microseconds())/float64(done))
 	return errors.Join(err, failure, unknown)
 }
 

@@ -56,6 +56,16 @@ func TestCurvesAreDrawn(t *testing.T) {
 	require.NoError(t, xml.Unmarshal([]byte(read("latency.svg")), new(struct{})))
 }
 
+func TestOrderTableJoinsTheRunsOfBothSystems(t *testing.T) {
+	docs, read := writePage(t, section("order", ""))
+	s := settings{docs: docs, orderRows: filepath.Join(docs, "rows")}
+	require.ErrorIs(t, s.writeOrderTable(), os.ErrNotExist)
+	require.NoError(t, appendResult(s.orderRows, orderRow{"Skylark", []float64{300, 600}, []float64{10, 10}}))
+	require.NoError(t, appendResult(s.orderRows, orderRow{rocketMQ, []float64{100, 200}, []float64{40, 40}}))
+	require.NoError(t, s.writeOrderTable())
+	require.Contains(t, read("performance.md"), "| Skylark | 450 | 10 |\n| RocketMQ | 150 (3.00 ±0 %) | 40 (0.25 ±0 %) |\n")
+}
+
 func TestDocsHaveEverySection(t *testing.T) {
 	text, err := os.ReadFile("../../docs/manual/performance.md")
 	require.NoError(t, err)
