@@ -185,3 +185,22 @@ func TestHeartbeatIsRepeatedToABrokerThatLacksIt(t *testing.T) {
 		require.Equal(t, want, resp.Code, resp.Remark)
 	}
 }
+
+// The producers and consumers of a process share one heartbeat. If one stops, a new master must still learn of the others.
+func TestRepeatedHeartbeatLeavesOutOnlyTheUnregisteredGroup(t *testing.T) {
+	t.Parallel()
+	f := func(settings string, user client.Credentials, left codec.UnregisterClientRequestHeader, wantMembers string) {
+		t.Helper()
+		s := newSystem(t, settings)
+		c := s.dial(s.addProxy(settings).RemotingAddr(), client.Options{Credentials: user})
+		require.NoError(t, c.join(left.ClientID))
+		_, err := c.ask(codec.ReqUnregisterClient, &left, nil)
+		require.NoError(t, err)
+		s.addBroker("b", settings)
+		s.eventually(func() bool { _, err := c.send("b", "T", ""); return err == nil })
+		require.Equal(t, wantMembers, s.direct("b").members())
+	}
+	f("", client.Credentials{}, codec.UnregisterClientRequestHeader{ClientID: "one", ProducerGroup: "P"}, "one")
+	f(enforcing, root, codec.UnregisterClientRequestHeader{ClientID: "one", ProducerGroup: "P"}, "one")
+	f(enforcing, root, codec.UnregisterClientRequestHeader{ClientID: "one", ConsumerGroup: "G"}, "")
+}

@@ -63,12 +63,35 @@ func (s *session) heartbeat(r *request) {
 }
 
 func (s *session) unregister(r *request) {
-	s.ends.forgetGroup(r.args.(*codec.UnregisterClientRequestHeader).ConsumerGroup)
+	h := r.args.(*codec.UnregisterClientRequestHeader)
+	s.ends.forgetGroup(h.ConsumerGroup)
 	s.groups.add(func() {
-		s.register(nil, time.Time{}) // repeating it would bring the group back
+		s.register(s.heartbeatWithout(h), time.Time{})
 		_, err := s.gather(r, s.allBrokers())
 		r.finish(r.reply.Response(codec.RespSuccess, ""), err)
 	})
+}
+
+// heartbeatWithout returns the last heartbeat without the groups that the client leaves, which a repeat would bring back.
+// It returns nil if no group is left, or if the heartbeat needs the client's own signature.
+func (s *session) heartbeatWithout(left *codec.UnregisterClientRequestHeader) *request {
+	last := s.registration.Load()
+	if last == nil || s.cluster.Access.Credentials().AccessKey == "" && last.request.cmd.Get(codec.ExtAccessKey) != "" {
+		return nil
+	}
+	next, cmd, hb := *last.request, *last.request.cmd, *last.request.args.(*body.HeartbeatData)
+	hb.ProducerDataSet = slices.DeleteFunc(slices.Clone(hb.ProducerDataSet), func(p *body.ProducerData) bool {
+		return p == nil || p.GroupName == left.ProducerGroup
+	})
+	hb.ConsumerDataSet = slices.DeleteFunc(slices.Clone(hb.ConsumerDataSet), func(c *body.ConsumerData) bool {
+		return c == nil || c.GroupName == left.ConsumerGroup
+	})
+	var err error
+	if cmd.Body, err = body.Encode(&hb); err != nil || len(hb.ProducerDataSet)+len(hb.ConsumerDataSet) == 0 {
+		return nil
+	}
+	next.cmd, next.args, next.bytes = cmd.Clone(), &hb, max(next.bytes, requestOverheadBytes+len(cmd.Body))
+	return &next
 }
 
 // members merges the lists of all brokers, so that every member of a group divides the queues among the same clients.
