@@ -52,25 +52,32 @@ func TestRoutineChanges(t *testing.T) {
 	}
 }
 
-// TestRoutineChangesOfGoAndGRPC does the same for Go's remoting client, and for Java's gRPC SDK in both proxy modes.
+// TestRoutineChangesOfGoAndGRPC does the same for Go's remoting client, and for both gRPC SDKs in both proxy modes.
 func TestRoutineChangesOfGoAndGRPC(t *testing.T) {
 	g := startGRPC(t, nil, nil, remoting.Options{})
 	var running sync.WaitGroup
 	defer running.Wait()
+	admin := []string{"CHANGE_WITH=" + rig.Binary(t), "NAMESRV_ADDR=" + g.sys.Namesrv}
 	run := func(c client, program []string, env ...string) {
 		running.Go(func() {
 			t.Run(c.name, func(t *testing.T) {
-				env = append(env, "CHANGE_WITH="+rig.Binary(t), "NAMESRV_ADDR="+g.sys.Namesrv, "LANES=16")
+				env = append(append(env, admin...), "LANES=32")
 				runClient(t, g.work, g.sys, c, program, "change-.*", env...).report(t, c.name, tally{})
 			})
 		})
 	}
-	goClient, sdk := client{name: "go-remoting"}, g.build(t, grpcClient)
+	goClient, sdk, goSDK := client{name: "go-remoting"}, g.build(t, grpcClient), g.buildGoSDK(t)
 	run(goClient, g.build(t, goClient))
 	for mode := range g.endpoints {
 		c := grpcClient
 		c.name += "-" + mode
 		run(c, sdk, g.env(mode, "PREFIX="+mode)...)
+		running.Go(func() {
+			t.Run("go-grpc-"+mode, func(t *testing.T) {
+				env := append(g.env(mode, "PREFIX=go_"+mode), admin...)
+				g.executeWith(t, env, g.tmp, goSDK, "-test.run=TestChanges", "-test.parallel=3", "-test.timeout=5m")
+			})
+		})
 	}
 }
 

@@ -126,7 +126,7 @@ func (g *grpcSystem) prepareOrderByKey(t *testing.T, prefix string) {
 // that match only.
 func (g *grpcSystem) runSDKs(t *testing.T, only string) {
 	javaProgram, goProgram := g.build(t, grpcClient), g.buildGoSDK(t)
-	goArgs := []string{"-test.parallel=8", "-test.timeout=5m", "-test.skip=TestLimited|TestStory"}
+	goArgs := []string{"-test.parallel=8", "-test.timeout=5m", "-test.skip=TestLimited|TestStory|TestChanges"}
 	if g.user.AccessKey == "" {
 		goArgs[2] += "|TestDenied"
 	}

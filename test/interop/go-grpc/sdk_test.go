@@ -68,9 +68,11 @@ func (s *scenario) simple(filter string) rmq.SimpleConsumer {
 	return c
 }
 
-// expect receives and acknowledges the wanted bodies, in any order, and fails on any other.
-func (s *scenario) expect(filter string, want ...string) {
-	c := s.simple(filter)
+// expect is expectAt for a new consumer.
+func (s *scenario) expect(filter string, want ...string) { s.expectAt(s.simple(filter), want...) }
+
+// expectAt receives and acknowledges the wanted bodies, in any order, and fails on any other.
+func (s *scenario) expectAt(c rmq.SimpleConsumer, want ...string) {
 	for seen, end := map[string]bool{}, time.Now().Add(patience); len(seen) < len(want); {
 		messages, err := c.Receive(s.Context(), 16, 30*time.Second)
 		if time.Now().After(end) {
@@ -85,8 +87,8 @@ func (s *scenario) expect(filter string, want ...string) {
 	}
 }
 
-// push starts a consumer that refuses attempts before the given one. expect checks the order of the bodies that it accepts.
-func (s *scenario) push(attempt int32) (expect func(want ...string)) {
+// listen starts a push consumer that refuses attempts before the given one, and returns the bodies that it accepts.
+func (s *scenario) listen(attempt int32) <-chan string {
 	accepted := make(chan string, 100)
 	c, err := rmq.NewPushConsumer(s.config, rmq.WithPushAwaitDuration(10*time.Second),
 		rmq.WithPushSubscriptionExpressions(map[string]*rmq.FilterExpression{s.topic: rmq.SUB_ALL}),
@@ -99,6 +101,12 @@ func (s *scenario) push(attempt int32) (expect func(want ...string)) {
 		}}))
 	s.must(err)
 	s.must(c.Start())
+	return accepted
+}
+
+// push is listen with a function that checks the order of the bodies.
+func (s *scenario) push(attempt int32) (expect func(want ...string)) {
+	accepted := s.listen(attempt)
 	return func(want ...string) {
 		for _, text := range want {
 			select {

@@ -8,40 +8,43 @@ import (
 	"strings"
 	"time"
 
+	"github.com/apache/rocketmq-client-go/v2"
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 )
 
 // changeScenarios take each kind of consumer through the routine changes, which the program skylark makes.
 func changeScenarios(skylark string) (list []scenario) {
+	broadcast := consumer.WithConsumerModel(consumer.BroadCasting)
 	for kind, option := range map[string]consumer.Option{"push": consumer.WithConsumerOrder(false),
-		"orderly": consumer.WithConsumerOrder(true), "broadcast": consumer.WithConsumerModel(consumer.BroadCasting)} {
+		"orderly": consumer.WithConsumerOrder(true), "broadcast": broadcast,
+		"poll": consumer.WithConsumerModel(consumer.Clustering), "poll-broadcast": broadcast} {
+		polls := strings.HasPrefix(kind, "poll")
 		for name, change := range map[string]func(*changing){"visitor": (*changing).visitor, "resize": (*changing).resize,
 			"again": (*changing).makeTopicAgain, "reset": (*changing).reset} {
 			list = append(list, scenario{"change-" + kind + "-" + name, 5 * time.Minute, func(s *scope) string {
 				c := &changing{scope: s, skylark: skylark, topic: s.topic(2), group: s.id("GID"), option: option}
-				c.member = c.join("A")
+				if polls {
+					c.poll(c.topic)
+				} else {
+					c.member = c.join("A")
+				}
 				c.expect(c.send("first", 4))
 				change(c)
 				return "nothing missed"
 			}})
 		}
 		list = append(list, scenario{"change-" + kind + "-late", 5 * time.Minute, func(s *scope) string {
-			(&changing{scope: s, topic: s.id("T"), group: s.id("GID"), option: option}).lateTopic()
+			(&changing{scope: s, topic: s.id("T"), group: s.id("GID"), option: option}).lateTopic(polls)
 			return "each once"
 		}})
 	}
-	return append(list, scenario{"change-poll-broadcast-resize", 5 * time.Minute, func(s *scope) string {
-		c := &changing{scope: s, skylark: skylark, topic: s.topic(2), member: &received{}}
-		c.poll()
-		c.expect(c.send("first", 4))
-		c.resize()
-		return "nothing missed"
-	}})
+	return list
 }
 
-// poll makes the member a broadcasting pull consumer.
-func (c *changing) poll() {
-	p := c.pullConsumer(c.topic, consumer.WithConsumerModel(consumer.BroadCasting),
+// poll makes the member a pull consumer.
+func (c *changing) poll(topic string) rocketmq.PullConsumer {
+	c.member = &received{}
+	p := c.pullConsumer(topic, c.option, consumer.WithGroupName(c.group),
 		consumer.WithConsumeFromWhere(consumer.ConsumeFromLastOffset))
 	ctx, cancel := context.WithCancel(context.Background())
 	c.later(cancel)
@@ -53,6 +56,7 @@ func (c *changing) poll() {
 			}
 		}
 	}()
+	return p
 }
 
 type changing struct {
@@ -97,10 +101,14 @@ func (c *changing) visitor() {
 }
 
 // lateTopic subscribes after Start, which refuses a topic without a route. The member starts at the end of its queues.
-func (c *changing) lateTopic() {
-	c.member = &received{c: c.consumer(c.group, c.option, consumer.WithConsumeFromWhere(consumer.ConsumeFromLastOffset))}
-	must(c.member.c.Start())
-	c.member.subscribe(c.topic, all)
+func (c *changing) lateTopic(polls bool) {
+	if polls {
+		must(c.poll(c.scope.topic(1)).Subscribe(c.topic, all))
+	} else {
+		c.member = &received{c: c.consumer(c.group, c.option, consumer.WithConsumeFromWhere(consumer.ConsumeFromLastOffset))}
+		must(c.member.c.Start())
+		c.member.subscribe(c.topic, all)
+	}
 	c.create(c.topic, 2)
 	c.expect(c.send("first", 8))
 	c.expect(c.send("after", 4))
