@@ -3,6 +3,7 @@ package proxy_test
 import (
 	"crypto/tls"
 	"net"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -199,6 +200,9 @@ func TestRepeatedHeartbeatLeavesOutOnlyTheUnregisteredGroup(t *testing.T) {
 		s.addBroker("b", settings)
 		s.eventually(func() bool { _, err := c.send("b", "T", ""); return err == nil })
 		require.Equal(t, wantMembers, s.direct("b").members())
+		producers, err := s.direct("b").ask(codec.ReqGetAllProducerInfo, nil, nil)
+		require.NoError(t, err)
+		require.Equal(t, left.ProducerGroup == "", strings.Contains(string(producers.Body), `"P"`), "%s", producers.Body)
 	}
 	f("", client.Credentials{}, codec.UnregisterClientRequestHeader{ClientID: "one", ProducerGroup: "P"}, "one")
 	f(enforcing, root, codec.UnregisterClientRequestHeader{ClientID: "one", ProducerGroup: "P"}, "one")

@@ -31,15 +31,16 @@ type registration struct {
 	at      time.Time // zero if it has reached none
 }
 
-// register keeps a heartbeat, within the budget. nil forgets the last one.
+// register keeps a heartbeat, within the budget. nil forgets the last one. It runs in s.groups.
 func (s *session) register(r *request, at time.Time) {
+	if old := s.registration.Load(); old != nil {
+		s.account.Unpark(old.request.bytes)
+	}
 	var next *registration
 	if r != nil && s.account.Park(r.bytes) {
 		next = &registration{r, at}
 	}
-	if old := s.registration.Swap(next); old != nil {
-		s.account.Unpark(old.request.bytes)
-	}
+	s.registration.Store(next)
 }
 
 // heartbeat goes to all brokers that the client may use. The response has no fields, so the client never leaves its
@@ -90,7 +91,7 @@ func (s *session) heartbeatWithout(left *codec.UnregisterClientRequestHeader) *r
 	if cmd.Body, err = body.Encode(&hb); err != nil || len(hb.ProducerDataSet)+len(hb.ConsumerDataSet) == 0 {
 		return nil
 	}
-	next.cmd, next.args, next.bytes = cmd.Clone(), &hb, max(next.bytes, requestOverheadBytes+len(cmd.Body))
+	next.cmd, next.args, next.bytes = cmd.Clone(), &hb, next.bytes+max(len(cmd.Body)-len(next.cmd.Body), 0)
 	return &next
 }
 
