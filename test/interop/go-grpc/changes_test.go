@@ -58,6 +58,7 @@ func TestChangesOfATopic(t *testing.T) {
 	}
 	expect(s.sendSeveral("first"))
 	change(t, name, "topic update TOPIC -q 4")
+	s.startProducer()
 	expect(s.sendSeveral("more"))
 	unread := s.sendSeveral("unread")
 	change(t, name, "topic update TOPIC -q 1 -y")

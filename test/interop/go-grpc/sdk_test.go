@@ -30,6 +30,12 @@ func begin(t *testing.T, name string) *scenario {
 	s := &scenario{T: t, topic: prefix + "_" + name, config: &rmq.Config{Endpoint: os.Getenv("ENDPOINT"),
 		ConsumerGroup: prefix + "_g_" + name, Credentials: &credentials.SessionCredentials{
 			AccessKey: os.Getenv("ACCESS_KEY"), AccessSecret: os.Getenv("SECRET_KEY")}}}
+	s.startProducer()
+	return s
+}
+
+// startProducer gives the scenario a new producer, which has the present route.
+func (s *scenario) startProducer() {
 	checker := &rmq.TransactionChecker{Check: func(m *rmq.MessageView) rmq.TransactionResolution {
 		if string(m.GetBody()) == "orphan" {
 			return rmq.COMMIT
@@ -40,7 +46,6 @@ func begin(t *testing.T, name string) *scenario {
 	s.producer, err = rmq.NewProducer(s.config, rmq.WithTopics(s.topic), rmq.WithTransactionChecker(checker))
 	s.must(err)
 	s.must(s.producer.Start())
-	return s
 }
 
 func (s *scenario) must(err error) {
