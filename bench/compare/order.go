@@ -58,7 +58,8 @@ func (s *settings) measureOrder(ctx context.Context) error {
 	defer c.Close()
 	var groups []*orderedGroup
 	add := func(title, name, scope string) {
-		groups = append(groups, &orderedGroup{row: orderRow{Title: t.Name + title}, target: t, client: c, name: name, scope: scope})
+		groups = append(groups, &orderedGroup{row: orderRow{Title: t.Name + title}, target: t, client: c,
+			name: name, scope: scope})
 	}
 	count := int64(s.rounds+1) * roundMessages
 	if t.Name != rocketMQ {
