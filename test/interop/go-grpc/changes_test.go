@@ -15,20 +15,13 @@ import (
 // change runs admin commands of the program CHANGE_WITH. TOPIC and GROUP stand for those of the scenario name.
 func change(t *testing.T, name string, commands ...string) {
 	t.Helper()
-	prefix := os.Getenv("PREFIX")
-	names := strings.NewReplacer("TOPIC", prefix+"_"+name, "GROUP", prefix+"_g_"+name)
+	topic, group := namesOf(name)
+	names := strings.NewReplacer("TOPIC", topic, "GROUP", group)
 	for _, command := range commands {
 		args := strings.Fields("admin " + names.Replace(command))
 		if out, err := exec.Command(os.Getenv("CHANGE_WITH"), args...).CombinedOutput(); err != nil {
 			t.Fatalf("%s: %v: %s", command, err, out)
 		}
-	}
-}
-
-// sendTagged sends each body with its first letter as the tag.
-func (s *scenario) sendTagged(bodies ...string) {
-	for _, text := range bodies {
-		s.send(text, func(m *rmq.Message) { m.SetTag(text[:1]) })
 	}
 }
 

@@ -24,11 +24,16 @@ type scenario struct {
 	producer rmq.Producer
 }
 
+func namesOf(name string) (topic, group string) {
+	prefix := os.Getenv("PREFIX")
+	return prefix + "_" + name, prefix + "_g_" + name
+}
+
 func begin(t *testing.T, name string) *scenario {
 	t.Parallel()
-	prefix := os.Getenv("PREFIX")
-	s := &scenario{T: t, topic: prefix + "_" + name, config: &rmq.Config{Endpoint: os.Getenv("ENDPOINT"),
-		ConsumerGroup: prefix + "_g_" + name, Credentials: &credentials.SessionCredentials{
+	topic, group := namesOf(name)
+	s := &scenario{T: t, topic: topic, config: &rmq.Config{Endpoint: os.Getenv("ENDPOINT"),
+		ConsumerGroup: group, Credentials: &credentials.SessionCredentials{
 			AccessKey: os.Getenv("ACCESS_KEY"), AccessSecret: os.Getenv("SECRET_KEY")}}}
 	s.startProducer()
 	return s
@@ -63,6 +68,13 @@ func (s *scenario) send(text string, alter func(*rmq.Message)) {
 	alter(m)
 	_, err := s.producer.Send(s.Context(), m)
 	s.must(err)
+}
+
+// sendTagged sends each body with its first letter as the tag.
+func (s *scenario) sendTagged(bodies ...string) {
+	for _, text := range bodies {
+		s.send(text, func(m *rmq.Message) { m.SetTag(text[:1]) })
+	}
 }
 
 func (s *scenario) simple(filter string) rmq.SimpleConsumer {
@@ -150,9 +162,7 @@ func TestDenied(t *testing.T) {
 
 func TestFilter(t *testing.T) {
 	s := begin(t, "filter")
-	for _, tag := range []string{"a", "b", "c"} {
-		s.send(tag, func(m *rmq.Message) { m.SetTag(tag) })
-	}
+	s.sendTagged("a", "b", "c")
 	s.expect("a || c", "a", "c")
 }
 
