@@ -22,8 +22,12 @@ type Lag struct {
 func (s *Service) Lag(topic, group string, queueID int32) (l Lag) {
 	l.Next, _ = s.Position(topic, group, queueID)
 	l.Ready = max(int64(s.o.Store.MaxOffset(topic, queueID)-l.Next), 0)
-	l.Inflight = s.inflight(queueKey{topic, group, queueID})
-	s.table.Load().withKeyed(queueKey{topic, group, queueID}, func(k *keyorder.Queue) {
+	t, key := s.table.Load(), queueKey{topic, group, queueID}
+	s.order.mu.Lock()
+	ordered := s.order.table[key].openFrom(l.Next)
+	s.order.mu.Unlock()
+	l.Inflight = t.invisible(key) + int64(len(ordered))
+	t.withKeyed(key, func(k *keyorder.Queue) {
 		l.Ready = max(l.Ready-int64(k.Next-l.Next), 0) + int64(k.Held())
 		l.Inflight += int64(k.Len() - k.Held())
 	})
@@ -47,12 +51,8 @@ func (s *Service) GroupLag(topic, group string) (own, retry Lag) {
 
 // RuntimeInfo adds the state of POP, under names of our own.
 func (s *Service) RuntimeInfo(into map[string]string) {
-	s.mu.Lock()
 	inflight := int64(0)
-	for _, q := range s.queues {
-		inflight += q.inflight.Load()
-	}
-	s.mu.Unlock()
+	s.order.each(func(k queueKey, o *orderInfo) { inflight += int64(len(o.openFrom(s.committed(k)))) })
 	s.table.Load().each(func(d *deliveries) { inflight += d.messages })
 	s.table.Load().eachKeyed(func(d *deliveries) { inflight += int64(d.keyed.Len() - d.keyed.Held()) })
 	into["popInflightMessages"] = strconv.FormatInt(inflight, 10)

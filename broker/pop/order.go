@@ -59,16 +59,21 @@ func (t *orderTable) load() error {
 	return nil
 }
 
-// start has waiters look again when what was read is free.
-func (t *orderTable) start() {
+// each calls f with mu for every entry.
+func (t *orderTable) each(f func(queueKey, *orderInfo)) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for k, o := range t.table {
-		if ahead := o.LastConsume - t.now(); ahead > 0 { // the clock was set back during the stop
-			o.shift(-ahead)
-		}
-		t.wakeLater(k, o)
+		f(k, o)
 	}
+}
+
+// resume has waiters look again when an inherited entry is free. Called with mu.
+func (t *orderTable) resume(k queueKey, o *orderInfo) {
+	if ahead := o.LastConsume - t.now(); ahead > 0 { // the clock was set back during the stop
+		o.shift(-ahead)
+	}
+	t.wakeLater(k, o)
 }
 
 // stepTolerance is the difference between the wall and the steady clock, in ms, from which on it counts as a step.
@@ -87,17 +92,6 @@ func (t *orderTable) now() int64 {
 		}
 	}
 	return t.s.o.Clock.Millis()
-}
-
-// forget drops the information of what was deleted.
-func (t *orderTable) forget(match func(topic, group string) bool) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for k := range t.table {
-		if match(k.topic, k.group) {
-			t.remove(k)
-		}
-	}
 }
 
 // remove drops the entry of a queue, if there is one. Called with mu.

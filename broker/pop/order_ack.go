@@ -61,7 +61,6 @@ func (s *Service) commitOrderly(r *Receipt, q *queue, at codec.QueueOffset) (fre
 	if !s.o.Offsets.HasReset(q.topic, q.group, q.queueID) {
 		s.commit(q, o.next())
 	}
-	q.inflight.Store(max(q.inflight.Load()-1, 0))
 	return !t.wakeLater(q.queueKey, o), nil
 }
 

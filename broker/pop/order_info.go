@@ -1,6 +1,7 @@
 package pop
 
 import (
+	"cmp"
 	"maps"
 	"math/bits"
 	"slices"
@@ -70,6 +71,16 @@ func (o *orderInfo) next() codec.QueueOffset {
 	return codec.QueueOffset(at)
 }
 
+// openFrom lists the offsets from one on that are not acknowledged. o may be nil.
+func (o *orderInfo) openFrom(from codec.QueueOffset) (list []codec.QueueOffset) {
+	for i := 0; o != nil && i < len(o.Offsets); i++ {
+		if at := codec.QueueOffset(o.offset(i)); o.CommitBits&(1<<i) == 0 && at >= from {
+			list = append(list, at)
+		}
+	}
+	return list
+}
+
 // ackedFrom lists the acknowledged offsets from at on, in order. It lists none if the group was moved back to at.
 func (o *orderInfo) ackedFrom(at codec.QueueOffset) (list []int64) {
 	if o == nil || at < o.next() {
@@ -135,10 +146,7 @@ func (o *orderInfo) forgetAcksFrom(end int64) {
 
 // visible is when message i may be popped again.
 func (o *orderInfo) visible(i int) int64 {
-	if t, ok := o.NextVisible[o.offset(i)]; ok {
-		return t
-	}
-	return o.PopTime + o.Invisible
+	return cmp.Or(o.NextVisible[o.offset(i)], o.PopTime+o.Invisible)
 }
 
 // blockedUntil is the time until which the queue is blocked, 0 when it is not.

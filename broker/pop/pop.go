@@ -213,15 +213,12 @@ func (s *Service) popQueue(resp *Response, set *Settings, topic string, queueID 
 	at := s.position(q, req, set)
 	end := s.o.Store.MaxOffset(topic, queueID)
 	keyed, err := s.checkKeyed(resp.table, q, resp.byKey)
-	if err != nil || !keyed && set.InflightThreshold > 0 && s.inflight(q.queueKey) > set.InflightThreshold {
+	if err != nil || !keyed && set.InflightThreshold > 0 && resp.table.invisible(q.queueKey) > set.InflightThreshold {
 		resp.Rest, resp.err = resp.Rest+int64(max(end-at, 0)), cmp.Or(err, resp.err)
 		return
 	}
-	if req.Order && !keyed {
-		if s.order.blocked(req.AttemptID, q.queueKey, req.Invisible) {
-			return // its rest wakes nobody: nobody can have it
-		}
-		q.inflight.Store(0)
+	if req.Order && !keyed && s.order.blocked(req.AttemptID, q.queueKey, req.Invisible) {
+		return // its rest wakes nobody: nobody can have it
 	}
 	if keyed || resp.byKey && !resp.repeated && len(q.wait) == 0 {
 		q.next = -1
@@ -322,7 +319,6 @@ func (s *Service) position(q *queue, req *Request, set *Settings) codec.QueueOff
 			s.noteMove(q, noteReset)
 		}
 		q.wait, q.next = q.wait[:0], -1
-		q.inflight.Store(0)
 		s.commit(q, at)
 		return at
 	}

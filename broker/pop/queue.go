@@ -20,11 +20,10 @@ type queueKey struct {
 // queue is a group's position in a queue. mu is held while somebody pops.
 type queue struct {
 	queueKey
-	mu       sync.Mutex
-	next     codec.QueueOffset // behind what was popped, -1 = nothing was
-	wait     []waiting         // pops whose offset is not committed yet, oldest first
-	inflight atomic.Int64      // messages of orderly pops that are invisible
-	used     atomic.Int64      // ms
+	mu   sync.Mutex
+	next codec.QueueOffset // behind what was popped, -1 = nothing was
+	wait []waiting         // pops whose offset is not committed yet, oldest first
+	used atomic.Int64      // ms
 	// unordered means that no acks of orderly pops lie ahead, which spares other pops the order table.
 	unordered bool
 	// unnoted means that the offset has moved on from noted, and no record says so.
@@ -34,12 +33,9 @@ type queue struct {
 	ackedAhead bool
 }
 
-// inflight counts the invisible messages of a queue.
-func (s *Service) inflight(k queueKey) (n int64) {
-	s.table.Load().with(k, func(d *deliveries) { n = d.messages })
-	if q := s.peekQueue(k); q != nil {
-		n += q.inflight.Load()
-	}
+// invisible counts the open messages of a queue's unordered pops.
+func (t *table) invisible(k queueKey) (n int64) {
+	t.with(k, func(d *deliveries) { n = d.messages })
 	return n
 }
 
@@ -161,11 +157,14 @@ func (s *Service) Forget(match func(topic, group string) bool) {
 	for _, q := range list {
 		q.mu.Lock()
 		q.wait, q.next = nil, -1
-		q.inflight.Store(0)
 		s.noteMove(q, noteDeleted)
 		q.mu.Unlock()
 	}
-	s.order.forget(match)
+	s.order.each(func(k queueKey, _ *orderInfo) {
+		if match(k.topic, k.group) {
+			s.order.remove(k)
+		}
+	})
 	s.polling.FireIf(func(w *Waiter) bool { return match(w.Topic, w.Group) })
 }
 
@@ -198,7 +197,7 @@ func (s *Service) sweep() {
 		if q.used.Load() > limit || !q.mu.TryLock() { // a pop takes the two locks in the other order
 			continue
 		}
-		if len(q.wait) == 0 && q.inflight.Load() == 0 && s.committed(k) >= q.next {
+		if len(q.wait) == 0 && s.committed(k) >= q.next {
 			delete(s.queues, k)
 		}
 		q.mu.Unlock()

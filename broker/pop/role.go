@@ -179,7 +179,7 @@ func (s *Service) takeOver(t *table) {
 		s.adoptKeyed(t)
 	}
 	s.resumeFrom = -1
-	s.order.start()
+	s.order.each(s.order.resume)
 	t.serving.Store(true)
 }
 

@@ -41,12 +41,8 @@ func (o *orderInfo) encode() []byte {
 }
 
 func (t *orderTable) Snapshot() tablelog.Entries {
-	t.mu.Lock()
-	defer t.mu.Unlock()
 	e := tablelog.Entries{}
-	for k, o := range t.table {
-		e[k.progressName()] = o.encode()
-	}
+	t.each(func(k queueKey, o *orderInfo) { e[k.progressName()] = o.encode() })
 	return e
 }
 

@@ -130,7 +130,6 @@ func (s *Service) take(resp *Response, set *Settings, q *queue, pick *selection)
 		}
 		s.order.popped(resp, q.queueKey, offsets, pick.acked)
 		s.commit(q, offsets[0])
-		q.inflight.Add(int64(len(offsets)))
 	default:
 		if err := s.checkPoint(resp, set, q, pick); err != nil {
 			return err

@@ -46,19 +46,14 @@ func (s *Service) Unacked(group string, from codec.QueueOffset) map[GroupQueue]U
 		}
 	}
 	s.addKeyed(out, group, from)
-
-	s.order.mu.Lock()
-	defer s.order.mu.Unlock()
-	for k, o := range s.order.table {
+	s.order.each(func(k queueKey, o *orderInfo) {
 		q := GroupQueue{k.topic, k.group, k.queueID}
 		if _, unordered := out[q]; unordered || group != "" && k.group != group { // the group has changed its kind
-			continue
+			return
 		}
 		committed, _ := s.o.Offsets.Query(k.group, k.topic, k.queueID)
-		for i := range o.Offsets {
-			if at := codec.QueueOffset(o.offset(i)); o.CommitBits&(1<<i) == 0 && at >= committed {
-				add(q, at, true)
-			}
+		for _, at := range o.openFrom(committed) {
+			add(q, at, true)
 		}
 		if n := len(o.ackedFrom(committed)); n > 0 {
 			u, ok := out[q]
@@ -68,7 +63,7 @@ func (s *Service) Unacked(group string, from codec.QueueOffset) map[GroupQueue]U
 			u.Ordered, u.AckedAhead = true, int64(n)
 			out[q] = u
 		}
-	}
+	})
 	return out
 }
 

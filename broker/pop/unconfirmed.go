@@ -65,14 +65,12 @@ func (s *Service) discount(k queueKey, start codec.QueueOffset, popTime int64) {
 
 // discountSince makes the orderly pops from a time on count as no attempt, unless their consumers have been heard of.
 func (t *orderTable) discountSince(popTime int64) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for k, o := range t.table {
+	t.each(func(k queueKey, o *orderInfo) {
 		if o.PopTime >= popTime && o.CommitBits == 0 && len(o.NextVisible) == 0 {
 			o.Suspended = 1<<len(o.Offsets) - 1
 			t.changed(k)
 		}
-	}
+	})
 }
 
 // held are the messages that a pop took from one queue.
