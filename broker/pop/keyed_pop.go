@@ -200,7 +200,7 @@ func (s *Service) takeKeyed(resp *Response, set *Settings, q *queue, offsets []c
 	}
 	if req.Order {
 		t.withKeyed(q.queueKey, func(k *keyorder.Queue) {
-			resp.infos.addCounts(q.queueKey, taken.offsets, func(at codec.QueueOffset) int {
+			resp.addCounts(q.queueKey, taken.offsets, func(at codec.QueueOffset) int {
 				m := k.Find(at)
 				return shownCount(int(m.Failures), int(m.Repeats), resp.retryLimit)
 			})
@@ -210,21 +210,18 @@ func (s *Service) takeKeyed(resp *Response, set *Settings, q *queue, offsets []c
 	return nil
 }
 
-// heldBy returns the queues in which an earlier request with the same attempt id has taken messages.
+// heldBy returns those of a request's queues in which an earlier one with the same attempt id has taken messages.
 func (s *Service) heldBy(req *Request) []queueKey {
-	t, list := s.table.Load(), s.order.heldBy(req)
+	t, list := s.table.Load(), slices.DeleteFunc(s.order.heldBy(req), func(k queueKey) bool { return !req.reads(k) })
 	if req.Lite != nil || req.AttemptID == "" || t.keyedSize.Load() == 0 {
 		return list
 	}
-	for _, topic := range append(s.RetryTopics(req.Topic, req.Group), req.Topic) {
-		for id := range s.o.TopicQueues(topic) {
-			key := queueKey{topic, req.Group, id}
-			t.withKeyed(key, func(k *keyorder.Queue) {
-				if k.HeldBy(req.AttemptID) != nil && !slices.Contains(list, key) {
-					list = append(list, key)
-				}
-			})
-		}
+	for key := range s.queuesOf(req) {
+		t.withKeyed(key, func(k *keyorder.Queue) {
+			if k.HeldBy(req.AttemptID) != nil && !slices.Contains(list, key) {
+				list = append(list, key)
+			}
+		})
 	}
 	return list
 }

@@ -36,15 +36,12 @@ func (s *Service) Lag(topic, group string, queueID int32) (l Lag) {
 
 // GroupLag sums up the queues of a topic, and those of the retry topics that the group's pops of it read.
 func (s *Service) GroupLag(topic, group string) (own, retry Lag) {
-	sum := func(into *Lag, name string) {
-		for id := range s.o.TopicQueues(name) {
-			l := s.Lag(name, group, id)
-			into.Ready, into.Inflight = into.Ready+l.Ready, into.Inflight+l.Inflight
+	for k := range s.queuesOf(&Request{Topic: topic, Group: group, QueueID: -1}) {
+		l, sum := s.Lag(k.topic, group, k.queueID), &retry
+		if k.topic == topic {
+			sum = &own
 		}
-	}
-	sum(&own, topic)
-	for _, name := range s.RetryTopics(topic, group) {
-		sum(&retry, name)
+		sum.Ready, sum.Inflight = sum.Ready+l.Ready, sum.Inflight+l.Inflight
 	}
 	return own, retry
 }

@@ -1,10 +1,5 @@
 package pop
 
-import (
-	"strconv"
-	"strings"
-)
-
 // popLite takes from the light queues that req.Lite yields until the response is full.
 func (s *Service) popLite(resp *Response, set *Settings) {
 	req := resp.req
@@ -20,23 +15,4 @@ func (s *Service) popLite(resp *Response, set *Settings) {
 			break
 		}
 	}
-}
-
-// liteInfos returns the only information of a lite pop: one count of earlier deliveries for each message.
-func (t *orderTable) liteInfos(resp *Response) (in infos) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	var counts []string
-	for _, h := range resp.held {
-		o := t.table[h.queueKey]
-		for _, at := range h.offsets {
-			n := 0
-			if o != nil { // else it was reset meanwhile
-				n = o.shownCount(at, resp.retryLimit)
-			}
-			counts = append(counts, strconv.Itoa(n))
-		}
-	}
-	in.order.WriteString(strings.Join(counts, ";"))
-	return in
 }

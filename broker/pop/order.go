@@ -196,7 +196,9 @@ func (t *orderTable) popped(resp *Response, k queueKey, offsets []codec.QueueOff
 	}
 	t.set(k, o)
 	t.changed(k)
-	resp.infos.addCounts(k, offsets, func(at codec.QueueOffset) int { return o.shownCount(at, resp.retryLimit) })
+	resp.addCounts(k, offsets, func(at codec.QueueOffset) int {
+		return shownCount(o.Consumed[int64(at)], o.Repeats[int64(at)], resp.retryLimit)
+	})
 	t.wakeLater(k, o)
 }
 

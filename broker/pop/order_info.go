@@ -130,10 +130,6 @@ func shownCount(failures, repeats int, limit int32) int {
 	return max(failures, min(repeats, int(limit)-1))
 }
 
-func (o *orderInfo) shownCount(at codec.QueueOffset, limit int32) int {
-	return shownCount(o.Consumed[int64(at)], o.Repeats[int64(at)], limit)
-}
-
 // forgetAcksFrom takes back the acks from an offset on.
 func (o *orderInfo) forgetAcksFrom(end int64) {
 	for i := range o.Offsets {

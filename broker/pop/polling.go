@@ -109,10 +109,8 @@ func (p *Polling) removeAt(k pair, queueID int32, i int) *Waiter {
 
 // first takes the first waiter of a queue that match wants. Called with mu.
 func (p *Polling) first(k pair, queueID int32, match func(*Waiter) bool) *Waiter {
-	for i, w := range p.pairs[k][queueID] {
-		if match == nil || w.Interested == nil || match(w) {
-			return p.removeAt(k, queueID, i)
-		}
+	if i := slices.IndexFunc(p.pairs[k][queueID], match); i >= 0 {
+		return p.removeAt(k, queueID, i)
 	}
 	return nil
 }
@@ -124,10 +122,7 @@ func (p *Polling) Arrived(topic string, queueID int32, force bool, tagsCode int6
 		return
 	}
 	p.mu.Lock()
-	match := func(w *Waiter) bool { return w.Interested(tagsCode, properties) }
-	if force {
-		match = nil
-	}
+	match := func(w *Waiter) bool { return force || w.Interested == nil || w.Interested(tagsCode, properties) }
 	var wake []*Waiter
 	for _, k := range slices.Clone(p.topics[topic]) {
 		if w := p.first(k, -1, match); w != nil {
@@ -157,8 +152,14 @@ func (p *Polling) Arrived(topic string, queueID int32, force bool, tagsCode int6
 
 // Notify wakes one waiter of exactly this queue id: what was popped left something.
 func (p *Polling) Notify(topic, group string, queueID int32) {
+	p.fireFirst(pair{topic, group}, queueID, anyWaiter)
+}
+
+func anyWaiter(*Waiter) bool { return true }
+
+func (p *Polling) fireFirst(k pair, queueID int32, match func(*Waiter) bool) {
 	p.mu.Lock()
-	w := p.first(pair{topic, group}, queueID, nil)
+	w := p.first(k, queueID, match)
 	p.mu.Unlock()
 	if w != nil {
 		w.Fire(false)
@@ -179,16 +180,7 @@ func (p *Polling) notifyOf(k queueKey) {
 
 // Fire wakes w if it still waits.
 func (p *Polling) Fire(w *Waiter) {
-	p.mu.Lock()
-	k := pair{w.Topic, w.Group}
-	i := slices.Index(p.pairs[k][w.QueueID], w)
-	if i >= 0 {
-		p.removeAt(k, w.QueueID, i)
-	}
-	p.mu.Unlock()
-	if i >= 0 {
-		w.Fire(false)
-	}
+	p.fireFirst(pair{w.Topic, w.Group}, w.QueueID, func(o *Waiter) bool { return o == w })
 }
 
 // FireIf fires the waiters that match selects. match is called with a lock held.
@@ -253,7 +245,7 @@ func (p *Polling) Close() {
 	p.mu.Lock()
 	p.closed = true
 	p.mu.Unlock()
-	for _, w := range p.collect(func(*Waiter) bool { return true }) {
+	for _, w := range p.collect(anyWaiter) {
 		w.Fire(true)
 	}
 }

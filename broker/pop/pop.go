@@ -7,6 +7,7 @@ import (
 	"iter"
 	"math"
 	"math/rand/v2"
+	"strings"
 
 	"skylark/codec"
 	"skylark/store"
@@ -67,7 +68,8 @@ type Taken struct {
 
 // Info gives the three info strings of the answer.
 func (r *Response) Info() (start, msgs, order string) {
-	return r.infos.start.String(), r.infos.msgs.String(), r.infos.order.String()
+	text := func(entries []byte) string { return strings.TrimSuffix(string(entries), ";") }
+	return text(r.infos.start), text(r.infos.msgs), text(r.infos.order)
 }
 
 // room is how many more messages the response may take.
@@ -114,9 +116,6 @@ func (s *Service) pop(req *Request, popTime int64) (*Response, error) {
 	if s.popRepeated(resp, &set); resp.Count == 0 {
 		s.popNew(resp, &set)
 	}
-	if req.Lite != nil {
-		resp.infos = s.order.liteInfos(resp)
-	}
 	if resp.Count == 0 && resp.err != nil {
 		return nil, resp.err
 	}
@@ -131,9 +130,7 @@ func (s *Service) popRepeated(resp *Response, set *Settings) {
 	}
 	resp.repeated = true
 	for _, k := range s.heldBy(req) {
-		if req.reads(k) {
-			s.popQueue(resp, set, k.topic, k.queueID)
-		}
+		s.popQueue(resp, set, k.topic, k.queueID)
 	}
 	resp.repeated = false
 }
@@ -148,6 +145,23 @@ func (req *Request) reads(k queueKey) bool {
 		return req.QueueID < 0 || req.QueueID == k.queueID
 	}
 	return codec.NormalTopicOf(k.topic, k.group) == req.Topic
+}
+
+// queuesOf yields the queues that a request asks for, with those of its retries.
+func (s *Service) queuesOf(req *Request) iter.Seq[queueKey] {
+	return func(yield func(queueKey) bool) {
+		if req.Lite != nil {
+			req.Lite(func(name string) bool { return yield(queueKey{name, req.Group, 0}) })
+			return
+		}
+		for _, topic := range append(s.RetryTopics(req.Topic, req.Group), req.Topic) {
+			for id := range s.o.TopicQueues(topic) {
+				if (topic != req.Topic || req.QueueID < 0 || req.QueueID == id) && !yield(queueKey{topic, req.Group, id}) {
+					return
+				}
+			}
+		}
+	}
 }
 
 func (s *Service) popNew(resp *Response, set *Settings) {
@@ -355,13 +369,8 @@ func (s *Service) Has(topic, group string, queueID int32, order bool, attemptID 
 
 // Ends sums up the ends of all queues that a group's pop looks at: it changes when a message arrives.
 func (s *Service) Ends(topic, group string, queueID int32) (sum int64) {
-	names := append(s.RetryTopics(topic, group), topic)
-	for _, name := range names {
-		for id := range s.o.TopicQueues(name) {
-			if name != topic || queueID < 0 || id == queueID {
-				sum += int64(s.o.Store.MaxOffset(name, id))
-			}
-		}
+	for k := range s.queuesOf(&Request{Topic: topic, Group: group, QueueID: queueID}) {
+		sum += int64(s.o.Store.MaxOffset(k.topic, k.queueID))
 	}
 	return sum
 }

@@ -95,42 +95,27 @@ func RealTopic(topic, group, flag string) string {
 	return topic
 }
 
-// infos are the three info strings of a pop's answer: entries with ';' between.
-type infos struct{ start, msgs, order strings.Builder }
-
-func beginInfo(b *strings.Builder, flag int, queue string) {
-	if b.Len() > 0 {
-		b.WriteByte(';')
-	}
-	b.WriteString(strconv.Itoa(flag))
-	b.WriteByte(' ')
-	b.WriteString(queue)
-	b.WriteByte(' ')
-}
+// infos are the three info strings of a pop's answer. Each entry ends with ';'.
+type infos struct{ start, msgs, order []byte }
 
 func (in *infos) add(flag int, queueID int32, start codec.QueueOffset, offsets []codec.QueueOffset) {
-	q := strconv.Itoa(int(queueID))
-	beginInfo(&in.start, flag, q)
-	in.start.WriteString(strconv.FormatInt(int64(start), 10))
-	beginInfo(&in.msgs, flag, q)
-	for i, at := range offsets {
-		if i > 0 {
-			in.msgs.WriteByte(',')
-		}
-		in.msgs.WriteString(strconv.FormatInt(int64(at), 10))
-	}
+	in.start = fmt.Appendf(in.start, "%d %d %d;", flag, queueID, int64(start))
+	in.msgs = append(appendList(fmt.Appendf(in.msgs, "%d %d ", flag, queueID), offsets), ';')
 }
 
-// addCounts tells how often each message of an orderly pop was delivered before, and the least of those numbers.
-func (in *infos) addCounts(k queueKey, offsets []codec.QueueOffset, count func(codec.QueueOffset) int) {
-	flag, least := FlagOf(k.topic), math.MaxInt
+// addCounts tells how often each message of an orderly pop was delivered before, and the least of those numbers. A lite pop
+// has one bare count for each message, and no other information.
+func (r *Response) addCounts(k queueKey, offsets []codec.QueueOffset, count func(codec.QueueOffset) int) {
+	in, flag, least := &r.infos, FlagOf(k.topic), math.MaxInt
 	for _, at := range offsets {
 		n := count(at)
-		if least = min(least, n); n > 0 {
-			beginInfo(&in.order, flag, fmt.Sprintf("qo%d%%%d", k.queueID, at))
-			in.order.WriteString(strconv.Itoa(n))
+		if least = min(least, n); r.req.Lite != nil {
+			in.order = fmt.Appendf(in.order, "%d;", n)
+		} else if n > 0 {
+			in.order = fmt.Appendf(in.order, "%d qo%d%%%d %d;", flag, k.queueID, int64(at), n)
 		}
 	}
-	beginInfo(&in.order, flag, strconv.Itoa(int(k.queueID)))
-	in.order.WriteString(strconv.Itoa(least))
+	if r.req.Lite == nil {
+		in.order = fmt.Appendf(in.order, "%d %d %d;", flag, k.queueID, least)
+	}
 }

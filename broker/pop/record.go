@@ -98,24 +98,24 @@ func (a *ackRecord) key() key {
 
 // appendJSON appends the body of a check point.
 func (ck *CheckPoint) appendJSON(b []byte) []byte {
-	b = appendNumber(append(b, '{'), "bm", int64(ck.BitMap))
-	b = appendText(b, "bn", ck.BrokerName)
-	b = appendText(b, "c", ck.Group)
+	b = appendNumber(b, `{"bm":`, int64(ck.BitMap))
+	b = appendText(b, `,"bn":`, ck.BrokerName)
+	b = appendText(b, `,"c":`, ck.Group)
 	if ck.Diffs != nil {
-		b = appendList(b, "d", ck.Diffs)
+		b = append(appendList(append(b, `,"d":[`...), ck.Diffs), ']')
 	}
-	b = appendNumber(b, "it", ck.Invisible)
-	b = appendNumber(b, "n", int64(ck.Num))
-	b = appendNumber(b, "pt", ck.PopTime)
-	b = appendNumber(b, "q", int64(ck.QueueID))
-	b = appendNumber(b, "reviveTime", ck.ReviveTime)
-	b = appendNumber(b, "ro", ck.ReviveOffset)
-	b = appendText(b, "rp", ck.RePut)
-	b = appendNumber(b, "so", int64(ck.StartOffset))
+	b = appendNumber(b, `,"it":`, ck.Invisible)
+	b = appendNumber(b, `,"n":`, int64(ck.Num))
+	b = appendNumber(b, `,"pt":`, ck.PopTime)
+	b = appendNumber(b, `,"q":`, int64(ck.QueueID))
+	b = appendNumber(b, `,"reviveTime":`, ck.ReviveTime)
+	b = appendNumber(b, `,"ro":`, ck.ReviveOffset)
+	b = appendText(b, `,"rp":`, ck.RePut)
+	b = appendNumber(b, `,"so":`, int64(ck.StartOffset))
 	if ck.Suspend != nil {
 		b = strconv.AppendBool(append(b, `,"sp":`...), *ck.Suspend)
 	}
-	if b = appendText(b, "t", ck.Topic); ck.Unpacked {
+	if b = appendText(b, `,"t":`, ck.Topic); ck.Unpacked {
 		b = append(b, `,"unpacked":true`...)
 	}
 	return append(b, '}')
@@ -123,47 +123,39 @@ func (ck *CheckPoint) appendJSON(b []byte) []byte {
 
 // appendJSON appends the body of an ack.
 func (a *ackRecord) appendJSON(b []byte) []byte {
-	b = appendNumber(append(b, '{'), "ao", int64(a.Offset))
+	b = appendNumber(b, `{"ao":`, int64(a.Offset))
 	if a.Offsets != nil {
-		b = appendList(b, "aol", a.Offsets)
+		b = append(appendList(append(b, `,"aol":[`...), a.Offsets), ']')
 	}
-	b = appendText(b, "bn", a.BrokerName)
-	b = appendText(b, "c", a.Group)
-	b = appendNumber(b, "pt", a.PopTime)
-	b = appendNumber(b, "q", int64(a.QueueID))
-	b = appendNumber(b, "so", int64(a.StartOffset))
-	b = appendText(b, "t", a.Topic)
+	b = appendText(b, `,"bn":`, a.BrokerName)
+	b = appendText(b, `,"c":`, a.Group)
+	b = appendNumber(b, `,"pt":`, a.PopTime)
+	b = appendNumber(b, `,"q":`, int64(a.QueueID))
+	b = appendNumber(b, `,"so":`, int64(a.StartOffset))
+	b = appendText(b, `,"t":`, a.Topic)
 	return append(b, '}')
 }
 
-func appendName(b []byte, name string) []byte {
-	if b[len(b)-1] != '{' {
-		b = append(b, ',')
-	}
-	return append(append(append(b, '"'), name...), '"', ':')
-}
-
-func appendNumber(b []byte, name string, v int64) []byte {
-	return strconv.AppendInt(appendName(b, name), v, 10)
+func appendNumber(b []byte, prefix string, v int64) []byte {
+	return strconv.AppendInt(append(b, prefix...), v, 10)
 }
 
 // appendText leaves out an empty text.
-func appendText(b []byte, name, v string) []byte {
+func appendText(b []byte, prefix, v string) []byte {
 	if v == "" {
 		return b
 	}
-	return fastjson.AppendString(appendName(b, name), v)
+	return fastjson.AppendString(append(b, prefix...), v)
 }
 
-func appendList[T ~int32 | ~int64](b []byte, name string, list []T) []byte {
-	b = append(appendName(b, name), '[')
+func appendList[T ~int32 | ~int64](b []byte, list []T) []byte {
 	for i, v := range list {
 		if i > 0 {
 			b = append(b, ',')
 		}
 		b = strconv.AppendInt(b, int64(v), 10)
 	}
-	return append(b, ']')
+	return b
 }
 
 // recordProperties has the UNIQ_KEY topic@queue@offset@group@popTime@broker@kind, and room for what the timer adds.

@@ -193,5 +193,5 @@ func (s *Service) resign() {
 	s.buffer, s.away = nil, nil
 	s.mu.Unlock()
 	s.buffered.Store(0)
-	s.polling.FireIf(func(*Waiter) bool { return true }) // to be told where to go
+	s.polling.FireIf(anyWaiter) // to be told where to go
 }

@@ -97,7 +97,7 @@ func (m *ModeManager) apply(changes tablelog.Entries) error {
 }
 
 func (k queueKey) progressName() string {
-	return k.topic + codec.TopicGroupSeparator + k.group + codec.TopicGroupSeparator + strconv.Itoa(int(k.queueID))
+	return tableKey(k) + codec.TopicGroupSeparator + strconv.Itoa(int(k.queueID))
 }
 
 func parseProgressName(name string) (k queueKey, ok bool) {

@@ -142,7 +142,9 @@ func (s *Service) take(resp *Response, set *Settings, q *queue, pick *selection)
 // addTaken accounts for the messages in resp.Body[before:].
 func (s *Service) addTaken(resp *Response, set *Settings, q *queue, pick *selection, before int) {
 	req, flag, at, offsets := resp.req, FlagOf(q.topic), pick.start, pick.offsets
-	resp.infos.add(flag, q.queueID, at, offsets)
+	if req.Lite == nil {
+		resp.infos.add(flag, q.queueID, at, offsets)
+	}
 	if flag != NormalTopic && !set.ReturnRetryTopic {
 		resp.Body = recode(resp.Body, before, req.Topic, offsets, Receipt{StartOffset: at, PopTime: resp.PopTime,
 			Invisible: req.Invisible, ReviveQID: resp.ReviveQID, Flag: flag, Broker: s.o.BrokerName, QueueID: q.queueID})
