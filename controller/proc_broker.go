@@ -12,6 +12,7 @@ import (
 	"skylark/internal/reqbody"
 	"skylark/internal/shared/ballot"
 	"skylark/internal/shared/reqtable"
+	"skylark/internal/wording"
 	"skylark/reactor/rpc"
 )
 
@@ -84,12 +85,13 @@ func (p *BrokerProcessor) electMaster(r *rpc.Request, h *codec.ElectMasterReques
 		q.event, q.done = e, done
 		p.c.loop.elections.request(q)
 	}
+	req := &codec.Command{Flag: r.Cmd.Flag} // r.Cmd does not outlive this call
 	p.c.proposeWhen(r, e, p.heardOf(e), submit,
 		func(d *rpc.Deferred, dec *replicas.Decision) *codec.Command {
 			if dec.Elected && !q.byVotes {
 				p.c.elected(dec.Group)
 			}
-			resp := electResponse(d, dec)
+			resp := wording.Attach(req, electResponse(d, dec), q.why)
 			if g := dec.Group; g != nil && q.byVotes {
 				resp.SetInt(ballot.CurrentEpoch, int64(g.MasterEpoch))
 				resp.SetBool(ballot.Vacant, g.Master == 0)

@@ -11,6 +11,7 @@ import (
 	"skylark/controller/node"
 	"skylark/controller/replicas"
 	"skylark/internal/shared/ballot"
+	"skylark/internal/wording"
 )
 
 // Limits of an election by votes.
@@ -49,6 +50,7 @@ type electRequest struct {
 
 	byVotes  bool // the group elects by votes
 	deadline time.Time
+	why      error // the remark with its message id, for which a Decision has no field
 }
 
 // answer completes the request with the group as it is. elected says that its master has just been elected.
@@ -58,8 +60,8 @@ func (q *electRequest) answer(g *replicas.Group, elected bool) {
 	case g.Master == 0:
 		d.Remark = "Failed to elect a new master: too few replicas with intact logs have voted"
 	case q.event.Designate && g.Master != id:
-		d.Remark = fmt.Sprintf("Failed to elect a new master: replica %d is not alive, "+
-			"or may lack confirmed messages", id)
+		q.why = wording.Errorf("Failed to elect a new master: replica %d is not alive, or may lack confirmed messages", id)
+		d.Remark = q.why.Error()
 	case elected:
 		d.Code, d.Elected = codec.RespSuccess, true
 	default:
@@ -95,8 +97,10 @@ func (e *elections) decide(q *electRequest) {
 	}
 	r := e.c.roll(g)
 	if ev.Designate && !ev.Unclean && g.Master != ev.BrokerID && slices.Contains(r.incomplete(), ev.BrokerID) {
+		q.why = wording.Errorf("Failed to elect a new master: replica %d is still copying what lies before its log",
+			ev.BrokerID)
 		q.done(node.Result{Decision: replicas.Decision{Code: codec.RespControllerElectMasterFailed, Group: g,
-			Remark: fmt.Sprintf("Failed to elect a new master: replica %d is still copying what lies before its log", ev.BrokerID)}})
+			Remark: q.why.Error()}})
 		return
 	}
 	if q.byVotes = r.byVotes(g, q.voter); !q.byVotes {

@@ -3,12 +3,12 @@ package handover
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"skylark/client"
 	"skylark/codec"
 	"skylark/internal/protocol"
+	"skylark/internal/wording"
 )
 
 // errNoLeader: no controller says who leads.
@@ -23,16 +23,16 @@ func (s *Service) elect(p *plan) (epoch int32, err error) {
 	case err == nil && *h.MasterBrokerID == p.to:
 		return *h.MasterEpoch, nil
 	case err == nil:
-		return 0, fmt.Errorf("%w: they elected %d", ErrController, *h.MasterBrokerID)
+		return 0, wording.Errorf("%w: they elected %d", ErrController, *h.MasterBrokerID)
 	case !sent || definite(err):
-		return 0, fmt.Errorf("%w: %w", ErrController, err)
+		return 0, wording.Errorf("%w: %w", ErrController, err)
 	}
 	p.log.Warn("the controllers' answer is lost, puts wait until they say who is master", "error", err)
 	for {
 		_, _, again := s.askElection(p, p.self)
 		switch {
 		case again == nil, client.IsResponse(again, codec.RespControllerMasterStillExist):
-			return 0, fmt.Errorf("%w: their answer was lost, and this broker is master: %w", ErrController, err)
+			return 0, wording.Errorf("%w: their answer was lost, and this broker is master: %w", ErrController, err)
 		case definite(again):
 			return s.askMaster(p)
 		}
@@ -63,7 +63,7 @@ func (s *Service) askMaster(p *plan) (int32, error) {
 			if *h.MasterBrokerID == p.to {
 				return *h.MasterEpoch, nil
 			}
-			return 0, fmt.Errorf("%w: they elected %d meanwhile", ErrController, *h.MasterBrokerID)
+			return 0, wording.Errorf("%w: they elected %d meanwhile", ErrController, *h.MasterBrokerID)
 		}
 		if !s.pause(s.ctx, callTimeout/10) {
 			return 0, s.ctx.Err()
@@ -84,7 +84,7 @@ func (s *Service) askElection(p *plan, id int64) (h *codec.ElectMasterResponseHe
 			return err
 		}
 		if h.MasterBrokerID == nil || h.MasterEpoch == nil {
-			return fmt.Errorf("the controllers do not say who is master")
+			return errors.New("the controllers do not say who is master")
 		}
 		return nil
 	})
@@ -103,11 +103,18 @@ func (s *Service) askLeader(ctx context.Context, limit time.Duration, request fu
 		}
 		leader, err = s.leader(ctx)
 	}
-	answer, err := s.o.Client.Do(ctx, leader, request())
+	answer, err := s.ask(ctx, leader, request())
 	if err != nil {
 		return true, err
 	}
 	return true, take(answer)
+}
+
+// ask is Client.Do with the message ids of a refusal, which the console may have to translate.
+func (s *Service) ask(ctx context.Context, addr string, req *codec.Command) (*codec.Command, error) {
+	req.Flag |= wording.Flag
+	answer, err := s.o.Client.Do(ctx, addr, req)
+	return answer, wording.Quote(answer, err)
 }
 
 // leader asks all controllers at once which of them leads; the first that knows counts.

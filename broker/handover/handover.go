@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"slices"
 	"sort"
@@ -19,6 +18,7 @@ import (
 	"skylark/internal/clock"
 	"skylark/internal/protocol"
 	"skylark/internal/shared/insight"
+	"skylark/internal/wording"
 	"skylark/store"
 )
 
@@ -178,11 +178,11 @@ func (s *Service) choose(to int64, youngest bool) (*plan, error) {
 		return req
 	}, func(answer *codec.Command) error { return body.Decode(answer.Body, &data) })
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrController, err)
+		return nil, wording.Errorf("%w: %w", ErrController, err)
 	}
 	info := data.ReplicasInfoTable[s.o.BrokerName]
 	if info == nil || info.MasterAddress != s.o.Self() || info.MasterBrokerID == nil || info.MasterEpoch == nil {
-		return nil, fmt.Errorf("%w: the controllers have another one", ErrNotMaster)
+		return nil, wording.Errorf("%w: the controllers have another one", ErrNotMaster)
 	}
 	p := &plan{self: *info.MasterBrokerID, epoch: *info.MasterEpoch}
 	started, list := map[int64]int64{}, info.InSyncReplicas
@@ -214,11 +214,11 @@ func (s *Service) choose(to int64, youngest bool) (*plan, error) {
 	case refusals != nil:
 		return nil, refusals
 	case to == p.self:
-		return nil, fmt.Errorf("%w: %d is the master already", ErrReplica, to)
+		return nil, wording.Errorf("%w: %d is the master already", ErrReplica, to)
 	case len(ready) == 0:
-		return nil, fmt.Errorf("%w: none has everything that was confirmed and is alive", ErrReplica)
+		return nil, wording.Errorf("%w: none has everything that was confirmed and is alive", ErrReplica)
 	default:
-		return nil, fmt.Errorf("%w: %d has not, or is not alive; those that have everything: %v", ErrReplica, to, ready)
+		return nil, wording.Errorf("%w: %d has not, or is not alive; those that have everything: %v", ErrReplica, to, ready)
 	}
 }
 
@@ -227,28 +227,28 @@ func (s *Service) prepare(ctx context.Context, p *plan, limit time.Duration) err
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	req := protocol.NewRequest(codec.ReqHandover, &codec.HandoverRequestHeader{Prepare: true})
-	_, err := s.o.Client.Do(ctx, p.addr, req)
+	_, err := s.ask(ctx, p.addr, req)
 	if insight.IsUnsupported(err) {
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("%w: replica %d is incomplete, or does not copy the tables: %w", ErrReplica, p.to, err)
+		return wording.Errorf("%w: replica %d is incomplete, or does not copy the tables: %w", ErrReplica, p.to, err)
 	}
 	return nil
 }
 
 // position is the end of the replica's log.
 func (s *Service) position(ctx context.Context, p *plan) (store.PhyOffset, error) {
-	answer, err := s.o.Client.Do(ctx, p.addr, codec.NewRequest(codec.ReqGetBrokerHAStatus))
+	answer, err := s.ask(ctx, p.addr, codec.NewRequest(codec.ReqGetBrokerHAStatus))
 	if err != nil {
-		return 0, fmt.Errorf("%w: replica %d: %w", ErrReplica, p.to, err)
+		return 0, wording.Errorf("%w: replica %d: %w", ErrReplica, p.to, err)
 	}
 	var info body.HARuntimeInfo
 	if err := body.Decode(answer.Body, &info); err != nil {
-		return 0, fmt.Errorf("%w: replica %d: %w", ErrReplica, p.to, err)
+		return 0, wording.Errorf("%w: replica %d: %w", ErrReplica, p.to, err)
 	}
 	if info.HAClientRuntimeInfo == nil {
-		return 0, fmt.Errorf("%w: replica %d does not say where its log ends", ErrReplica, p.to)
+		return 0, wording.Errorf("%w: replica %d does not say where its log ends", ErrReplica, p.to)
 	}
 	return info.HAClientRuntimeInfo.MaxOffset, nil
 }
@@ -267,7 +267,7 @@ func (s *Service) awaitNear(p *plan, limit time.Duration) error {
 			return nil
 		}
 		if !s.pause(ctx, nearInterval) {
-			return fmt.Errorf("%w: replica %d is still %d bytes behind", ErrReplica, p.to, behind)
+			return wording.Errorf("%w: replica %d is still %d bytes behind", ErrReplica, p.to, behind)
 		}
 	}
 }
@@ -330,8 +330,8 @@ func (s *Service) giveRest(ctx context.Context, p *plan) error {
 			break
 		}
 		if !s.pause(ctx, pollInterval) {
-			return fmt.Errorf("%w: replica %d did not get the last %d bytes within %v: %w", ErrReplica, p.to, end-at, holdLimit,
-				cmp.Or(err, ctx.Err()))
+			return wording.Errorf("%w: replica %d did not get the last %d bytes within %v: %w", ErrReplica, p.to, end-at,
+				holdLimit, cmp.Or(err, ctx.Err()))
 		}
 	}
 	return s.prepare(ctx, p, holdLimit)

@@ -56,6 +56,16 @@ func Attach(req, resp *codec.Command, texts any) *codec.Command {
 	return resp
 }
 
+// Quote adds the phrases of a refusal to its error, for a server that passes the remark on. resp may be nil.
+func Quote(resp *codec.Command, err error) error {
+	if resp == nil || err == nil {
+		return err
+	}
+	t := Textf("%w", err)
+	t.quoted = Read(resp)
+	return t
+}
+
 // Read returns the well-formed phrases of a response.
 func Read(resp *codec.Command) Table {
 	all, list := Table{}, []Phrase(nil)

@@ -24,6 +24,7 @@ type Text struct {
 	error
 	phrase Phrase
 	inner  []*Text
+	quoted Table // from another server
 }
 
 // Unwrap leads to the operands of %w.
@@ -104,6 +105,7 @@ func (all Table) Add(value any) {
 	if other, ok := value.(Table); ok {
 		maps.Copy(all, other)
 	} else if t := find(value); t != nil {
+		maps.Copy(all, t.quoted)
 		for _, inner := range t.inner {
 			all.Add(inner)
 		}

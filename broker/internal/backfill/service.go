@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"strconv"
 	"sync/atomic"
@@ -16,6 +15,7 @@ import (
 	"skylark/config"
 	"skylark/internal/chans"
 	"skylark/internal/clock"
+	"skylark/internal/wording"
 	"skylark/store"
 )
 
@@ -112,19 +112,19 @@ var errNoSnapshot = errors.New("this replica lacks a snapshot of the tables and 
 // Lacks returns why this replica is not complete, or nil. It asks no other server.
 func (svc *Service) Lacks() error {
 	if err := svc.fill.LacksTier(); err != nil {
-		return svc.withProblem(err.Error())
+		return svc.withProblem(err)
 	}
 	switch gap := svc.fill.Gap(); {
 	case gap.QueueEnds, !svc.tablesCount.Load() && svc.lacksImage():
 		return errNoSnapshot
 	case gap.Archive || svc.missing.Load():
-		text := "this replica lacks archived messages from before its log"
+		lack := errors.New("this replica lacks archived messages from before its log")
 		if n := svc.remaining.Load(); n > 0 {
-			text += fmt.Sprintf("; %d bytes are left to copy", n)
+			lack = wording.Errorf("%v; %d bytes are left to copy", lack, n)
 		}
-		return svc.withProblem(text)
+		return svc.withProblem(lack)
 	case !svc.compared.Load() && svc.mayHaveHoles() && !svc.o.Group.Serving():
-		return svc.withProblem("this replica has not compared its archive with the other members' yet")
+		return svc.withProblem(errors.New("this replica has not compared its archive with the other members' yet"))
 	}
 	return nil
 }
@@ -137,11 +137,11 @@ func (svc *Service) mayArchive() bool {
 	return svc.o.Topics.HadCompacted() || svc.o.Topics.LongestReserveHours() > 0
 }
 
-func (svc *Service) withProblem(lack string) error {
+func (svc *Service) withProblem(lack error) error {
 	if problem := *svc.problem.Load(); problem != "" {
-		lack += ": " + problem
+		return wording.Errorf("%v: %s", lack, problem)
 	}
-	return errors.New(lack)
+	return lack
 }
 
 // AcceptGap gives up what the store lacks before its log. What a member offers later is still copied.

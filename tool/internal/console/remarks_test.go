@@ -95,7 +95,8 @@ func serverTexts(t *testing.T, dirs string) (ids, texts map[string]bool) {
 }
 
 func TestEveryTranslatedRemarkIsAnID(t *testing.T) {
-	ids, texts := serverTexts(t, "broker client codec config filter internal store tool/internal/console")
+	ids, texts := serverTexts(t,
+		"broker client codec config controller filter internal namesrv reactor store tool/internal/console")
 	spellsOutAnArgument := func(key string) bool { // see lookUp in i18n.js
 		for id := range ids {
 			for at := range id {
@@ -122,7 +123,7 @@ func TestEveryTranslatedRemarkIsAnID(t *testing.T) {
 
 // Without a translation, the page shows an English sentence around Chinese arguments.
 func TestIDsWithArgumentsHaveTranslations(t *testing.T) {
-	ids, _ := serverTexts(t, "broker client codec config filter internal/shared store")
+	ids, _ := serverTexts(t, "broker client codec config controller filter internal/shared store")
 	delete(ids, "{} of {}") // its entry spells out errNoMaster
 	known := script(t, "zh-server.js") + script(t, "zh-remarks.js")
 	for id := range ids {

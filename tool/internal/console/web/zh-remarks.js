@@ -235,4 +235,9 @@ export default {
   "the promotion of topic {} is not finished": '主题 {} 的写入切换尚未完成',
   "topic {} is read-only until the mirror {} is promoted": '镜像 {1} 切换写入之前，主题 {0} 是只读的',
   "consumer offsets wait until the source's popped messages are read": '读取完源集群的 POP 消息后才会同步消费位点',
+
+  // Remarks that Skylark's servers word as RocketMQ's do
+  " request type {} not supported": '不支持请求类型 {}', // matched only: RocketMQ
+  "The old master {} is still alive, not need to elect new master for broker {}": '{1} 的主节点 {0} 仍然存活，无需重新选举', // matched only: RocketMQ
+  "BrokerId: {} hasn't been registered in broker-set: {}": '副本 {} 尚未在 {} 中注册', // matched only: RocketMQ
 };
