@@ -128,12 +128,17 @@ func load(t testing.TB, set *config.Set, literal, props map[string]string) {
 	if err != nil {
 		t.Fatalf("skylarktest: %v", err)
 	}
+	unknown := map[string]bool{}
+	for _, e := range f.Entries {
+		_, known := set.Lookup(e.Key) // after Load it finds unknown keys too
+		unknown[e.Key] = !known
+	}
 	warnings, err := set.Load(f)
 	if err != nil {
 		t.Fatalf("skylarktest: %v", err)
 	}
 	for _, w := range warnings {
-		if strings.HasPrefix(w.Msg, "unknown key") {
+		if unknown[w.Key] {
 			t.Fatalf("skylarktest: %s", w)
 		}
 		t.Logf("skylarktest: %s", w)
