@@ -16,7 +16,7 @@ import (
 type askedEnds struct {
 	first, previous, last codec.QueueOffset
 	serial                uint64 // of the last query for the end
-	remote                bool   // another broker has answered it
+	remote                bool   // its answer is unknown here
 	// A seek asks for the first offset, and then for the end.
 	seeking, sought bool
 }
@@ -77,6 +77,8 @@ func (st *Starts) forgetGroup(group string) {
 func (st *Starts) endsOf(topic string, id int32) askedEnds {
 	if e := st.ends[groupQueue{"", topic, id}]; e != nil {
 		return *e
+	} else if st.evicted { // it may have asked, so any first pull counts as one at the end
+		return askedEnds{serial: 1, remote: true}
 	}
 	return askedEnds{}
 }

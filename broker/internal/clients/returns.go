@@ -55,11 +55,8 @@ func (p Peer) Return(group, topic string, id int32, deletedMillis int64) Return 
 func (p Peer) SetReturn(group, topic string, id int32, r Return) {
 	st := SessionOf(p.Conn).lockStarts()
 	defer st.mu.Unlock()
-	for other := range st.returns {
-		if len(st.returns) < maxReturns {
-			break
-		}
-		delete(st.returns, other)
+	if len(st.returns) >= maxReturns {
+		evictOne(st.returns)
 	}
 	st.returns[returnKey{groupQueue{group, strings.Clone(topic), id}, p.Forwarded}] = r
 }

@@ -42,12 +42,17 @@ func putBounded[V any](st *Starts, table map[groupQueue]*V, key groupQueue) *V {
 		return v
 	}
 	if !st.makeRoom(len(table), key) {
-		for other := range table {
-			delete(table, other)
-			break
-		}
+		st.evicted = st.evicted || key.group == ""
+		evictOne(table)
 	}
 	key.group, key.topic = strings.Clone(key.group), strings.Clone(key.topic)
 	table[key] = v
 	return v
+}
+
+func evictOne[K comparable, V any](table map[K]V) {
+	for key := range table {
+		delete(table, key)
+		return
+	}
 }

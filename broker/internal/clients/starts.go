@@ -26,7 +26,8 @@ type Starts struct {
 
 	conn         reactor.Conn // nil in RelayedStarts
 	mayBroadcast bool
-	extraQueues  int // beyond baseQueues
+	extraQueues  int  // beyond baseQueues
+	evicted      bool // putBounded has forgotten one of ends
 }
 
 // subscribed is the first heartbeat of a broadcasting consumer. It will begin later queues at their ends.

@@ -83,6 +83,21 @@ func TestLiteBroadcasterAsksForManyEndsBeforeItsHeartbeat(t *testing.T) {
 	})
 }
 
+func TestLiteBroadcasterAsksForManyEndsBeforeItsFirstPull(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newSlowJava(t, false)
+		c.lite = true
+		c.send("first")
+		c.b.CreateTopic("U", 20_000, 6)
+		c.AskEnd()
+		for id := range int32(20_000) {
+			c.MustCall(codec.ReqGetMaxOffset, &codec.GetMaxOffsetRequestHeader{Topic: "U", QueueID: id}, nil)
+		}
+		c.read(3)
+		require.Equal(t, []string{"first"}, c.got)
+	})
+}
+
 func TestBroadcasterWithManyQueuesBeginsAfterAnOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newSlowJava(t, false)
