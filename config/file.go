@@ -190,21 +190,31 @@ func (f *File) Map() map[string]string {
 // changes are there.
 func (f *File) Edited(changes map[string]string) string {
 	var b strings.Builder
-	done := make(map[string]bool)
+	done, end := make(map[string]bool), f.lineEnd()
 	if f != nil {
 		f.editLines(&b, changes, done)
 	}
 	added := slices.DeleteFunc(slices.Sorted(maps.Keys(changes)), func(key string) bool { return done[key] })
-	if s := b.String(); len(added) > 0 && s != "" && !strings.HasSuffix(s, "\n") {
-		b.WriteByte('\n') // behind a CR too, which then is a CRLF
+	if s := b.String(); len(added) > 0 && s != "" && !strings.HasSuffix(s, "\n") && !strings.HasSuffix(s, end) {
+		b.WriteString(end)
 	}
 	if len(added) > 0 && f != nil && f.open {
-		b.WriteByte('\n') // ends what the last backslash continues
+		b.WriteString(end) // ends what the last backslash continues
 	}
 	for _, key := range added {
-		b.WriteString(propertyLine(key, changes[key]))
+		b.WriteString(propertyLine(key, changes[key]) + end)
 	}
 	return b.String()
+}
+
+// lineEnd returns the end of the first line, which new lines get too.
+func (f *File) lineEnd() string {
+	if f != nil && len(f.lines) > 0 {
+		if i := strings.IndexAny(f.lines[0], "\r\n"); i >= 0 {
+			return f.lines[0][i:]
+		}
+	}
+	return "\n"
 }
 
 func (f *File) editLines(b *strings.Builder, changes map[string]string, done map[string]bool) {
@@ -217,7 +227,7 @@ func (f *File) editLines(b *strings.Builder, changes map[string]string, done map
 		b.WriteString(strings.Join(f.lines[next:max(next, e.Line-1)], ""))
 		next = e.end
 		if _, last := lastEntry([]*File{f}, e.Key); e.Line == last.Line {
-			b.WriteString(propertyLine(e.Key, value))
+			b.WriteString(propertyLine(e.Key, value) + f.lineEnd())
 			done[e.Key] = true
 		}
 	}
@@ -225,7 +235,7 @@ func (f *File) editLines(b *strings.Builder, changes map[string]string, done map
 }
 
 func propertyLine(key, value string) string {
-	return escape(key, " :=#!") + "=" + escape(value, "") + "\n"
+	return escape(key, " :=#!") + "=" + escape(value, "")
 }
 
 // escape writes text so that Java's Properties.load gives it back. A backslash goes before the special
