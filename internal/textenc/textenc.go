@@ -40,6 +40,11 @@ func DecodeWide(text string) (string, error) {
 	return text, nil
 }
 
+// PEM returns text without UTF-8 byte order marks, behind which encoding/pem sees no block. Joined files have several.
+func PEM[T string | []byte](text T) []byte {
+	return []byte(strings.ReplaceAll(string(text), "\ufeff", "\n"))
+}
+
 // Doubtful reports whether a line of a file that is not all UTF-8 may be in the other encoding. Short words in GBK are often
 // valid UTF-8 too, as characters of two bytes; Chinese in UTF-8 has three.
 func Doubtful(line string) bool {

@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"os"
 	"testing"
 	"time"
 
@@ -10,7 +11,16 @@ import (
 	"skylark/internal/recmark"
 	"skylark/internal/shared/insight"
 	"skylark/internal/tablelog"
+	"skylark/internal/testkit/testcert"
 )
+
+func TestPEMWithByteOrderMarks(t *testing.T) {
+	c := testcert.NewAuthority(t).WithByteOrderMarks(t)
+	cert, _ := os.ReadFile(c.CertPath)
+	key, _ := os.ReadFile(c.KeyPath)
+	_, err := tlsConfig(&insight.MirrorLogin{CA: string(cert), Cert: string(cert), Key: string(key)})
+	require.NoError(t, err)
+}
 
 func TestStampsTellMirrorsApart(t *testing.T) {
 	for _, number := range []int64{1, recmark.MaxMirror} {

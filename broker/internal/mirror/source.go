@@ -22,6 +22,7 @@ import (
 	"skylark/internal/protocol"
 	"skylark/internal/shared/insight"
 	"skylark/internal/shared/referral"
+	"skylark/internal/textenc"
 	"skylark/internal/wording"
 )
 
@@ -62,7 +63,7 @@ func tlsConfig(l *insight.MirrorLogin) (*tls.Config, error) {
 		return nil, err
 	}
 	if l.Cert+l.Key != "" {
-		pair, err := tls.X509KeyPair([]byte(l.Cert), []byte(l.Key))
+		pair, err := tls.X509KeyPair(textenc.PEM(l.Cert), textenc.PEM(l.Key))
 		if err != nil {
 			return nil, wording.Errorf("the certificate for the source: %w", err)
 		}

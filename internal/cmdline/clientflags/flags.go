@@ -161,13 +161,15 @@ func (f *Flags) tlsConfig() (*tls.Config, error) {
 		if err != nil {
 			return nil, fmt.Errorf("--tls-ca: %w", err)
 		}
-		if c.RootCAs = x509.NewCertPool(); !c.RootCAs.AppendCertsFromPEM(pem) {
+		if c.RootCAs = x509.NewCertPool(); !c.RootCAs.AppendCertsFromPEM(textenc.PEM(pem)) {
 			return nil, fmt.Errorf("--tls-ca: %s holds no PEM certificate", f.ca)
 		}
 	}
 	if f.cert != "" {
-		pair, err := tls.LoadX509KeyPair(f.cert, f.key)
-		if err != nil {
+		cert, certErr := os.ReadFile(f.cert)
+		key, keyErr := os.ReadFile(f.key)
+		pair, err := tls.X509KeyPair(textenc.PEM(cert), textenc.PEM(key))
+		if err = cmp.Or(certErr, keyErr, err); err != nil {
 			return nil, fmt.Errorf("--tls-cert %s, --tls-key %s: %w", f.cert, f.key, err)
 		}
 		c.Certificates = []tls.Certificate{pair}

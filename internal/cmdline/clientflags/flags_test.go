@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"skylark/client"
+	"skylark/internal/testkit/testcert"
 )
 
 func parse(t *testing.T, profile string, args ...string) *Flags {
@@ -34,6 +35,12 @@ func TestFlagsOverrideTheProfile(t *testing.T) {
 	_, tls, err = parse(t, "").Load()
 	require.NoError(t, err)
 	require.Nil(t, tls)
+}
+
+func TestPEMWithByteOrderMarks(t *testing.T) {
+	c := testcert.NewAuthority(t).WithByteOrderMarks(t)
+	_, _, err := parse(t, "", "--tls-ca", c.CertPath, "--tls-cert", c.CertPath, "--tls-key", c.KeyPath).Load()
+	require.NoError(t, err)
 }
 
 func TestErrorsNameTheCauseButNoSecret(t *testing.T) {

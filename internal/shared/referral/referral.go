@@ -8,6 +8,8 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
+
+	"skylark/internal/textenc"
 )
 
 // Stage is how far the clients have been moved.
@@ -93,7 +95,7 @@ func (t Transport) Config() (*tls.Config, error) {
 	}
 	c := &tls.Config{ServerName: t.ServerName, InsecureSkipVerify: t.Insecure}
 	if t.CA != "" {
-		if c.RootCAs = x509.NewCertPool(); !c.RootCAs.AppendCertsFromPEM([]byte(t.CA)) {
+		if c.RootCAs = x509.NewCertPool(); !c.RootCAs.AppendCertsFromPEM(textenc.PEM(t.CA)) {
 			return nil, errors.New("the source's authority is no certificate in PEM")
 		}
 	}

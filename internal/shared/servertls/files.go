@@ -7,6 +7,7 @@ import (
 	"encoding/pem"
 	"fmt"
 
+	"skylark/internal/textenc"
 	"skylark/internal/vfs"
 )
 
@@ -18,13 +19,14 @@ type files struct {
 
 func (f *files) read(key, path string) ([]byte, error) {
 	if known, ok := f.content[path]; ok {
-		return []byte(known), nil
+		return textenc.PEM(known), nil
 	}
 	data, err := vfs.ReadFile(f.fs, path)
 	f.content[path] = string(data)
 	if err != nil {
 		return nil, fmt.Errorf("%s=%s: %w", key, path, err)
 	}
+	data = textenc.PEM(data)
 	blocks := 0
 	for block, rest := pem.Decode(data); block != nil; block, rest = pem.Decode(rest) {
 		blocks++

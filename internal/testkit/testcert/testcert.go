@@ -47,6 +47,17 @@ func (c *Cert) Settings(t testing.TB, prefix string) map[string]string {
 	}
 }
 
+// WithByteOrderMarks rewrites each file of c as two joined copies that both begin with the mark.
+func (c *Cert) WithByteOrderMarks(t testing.TB) *Cert {
+	for _, name := range []string{c.CertPath, c.KeyPath} {
+		data, err := os.ReadFile(name)
+		require.NoError(t, err)
+		marked := "\ufeff" + string(data)
+		require.NoError(t, os.WriteFile(name, []byte(marked+marked), 0o600))
+	}
+	return c
+}
+
 func create(t testing.TB, template *x509.Certificate, issuer *Cert) *Cert {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	require.NoError(t, err)
