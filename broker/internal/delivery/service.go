@@ -90,6 +90,13 @@ func New(o Options) *Service {
 
 // Load creates the engines from their files.
 func (svc *Service) Load() error {
+	c := svc.o.Config.Store()
+	if c.TimerWheelEnable && c.TimerStopEnqueue {
+		svc.o.Log.Warn("timerStopEnqueue=true holds all new timer messages back until it is set to false")
+	}
+	if c.TimerWheelEnable && c.TimerStopDequeue {
+		svc.o.Log.Warn("timerStopDequeue=true holds all due timer messages back until it is set to false")
+	}
 	svc.inherit()
 	s, err := svc.loadEngines()
 	svc.current.Store(s)
