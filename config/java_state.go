@@ -43,7 +43,13 @@ func javaState(sn snapshot, files Lister) (found []JavaState) {
 			if obj, f := sn.field(key); f.shown(obj) == "false" {
 				steps = slices.Insert(steps, 0, "# run the Java broker with "+key+"=true, or it does not open this data")
 			}
-			state.Steps = append(steps, "# stop the Java broker", moveAside(strings.Join(present, " ")))
+			ending := []string{"# stop the Java broker", moveAside(strings.Join(present, " "))}
+			for i, earlier := range found {
+				if slices.Equal(earlier.Dirs, state.Dirs) { // shared data moves once, when all of it is drained
+					found[i].Steps = append(earlier.Steps[:len(earlier.Steps)-len(ending)], "# go on with the steps for "+key)
+				}
+			}
+			state.Steps = append(steps, ending...)
 			found = append(found, state)
 		}
 	}

@@ -99,6 +99,16 @@ func TestLastCommandOfAStepClearsIt(t *testing.T) {
 	}
 }
 
+func TestSharedDirectoryIsMovedOnceAfterAllWaiting(t *testing.T) {
+	root, conf := javaStore(t, "timerRocksDBEnable=true\ntransRocksDBEnable=true", withTables("rocksdbstore/CURRENT"))
+	steps := runCheck(t, root, conf).Steps
+	require.Len(t, steps, 2)
+	require.Equal(t, 1, strings.Count(fmt.Sprint(steps), " mv "))
+	require.NotContains(t, steps[0].Commands, "# stop the Java broker")
+	require.NoError(t, exec.Command("sh", "-c", steps[1].Commands[len(steps[1].Commands)-1]).Run())
+	require.Empty(t, runCheck(t, root, conf).Steps)
+}
+
 func TestWrongUse(t *testing.T) {
 	_, conf := javaStore(t, "", withTables())
 	for want, args := range map[string][]string{"Usage": {}, "want -c": {"check"}, "no such file": {"check", "-c", conf + "x"},
