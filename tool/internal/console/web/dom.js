@@ -1,5 +1,5 @@
 // The elements that pages are made of. Strings always become text nodes, never markup.
-import {said, t} from './i18n.js';
+import {argumentsOf, said, t} from './i18n.js';
 
 // These two characters would reverse the text behind them.
 const showOverrides = text => text.replace(/[\u202d\u202e]/g, c => `\\u${c.charCodeAt(0).toString(16)}`);
@@ -46,8 +46,10 @@ export const facts = (pairs, style = '') =>
 
 /** The reason comes before a broker's response code, which may be NO_PERMISSION or SYSTEM_ERROR for a mere typing error. */
 function failure(error) {
-  const [, code] = error.match(/^.*?: ([A-Z\d_]+ answered [A-Z_]+ \(\d+\)): .+$/) ?? [];
-  return notice('bad', code ? [said(error, `${code}: `), h('p', h('small', code.replace('answered', '→')))] : said(error));
+  const [request, name, code, reason] = argumentsOf('{} answered {} ({}): {}', error) ?? [];
+  if (!reason || error.includes('\n')) return notice('bad', said(error));
+  const footnote = h('p', h('small', `${request} → ${name} (${code})`));
+  return notice('bad', [said(error, `${request} answered ${name} (${code}): `), footnote]);
 }
 
 export const problems = ({error, warnings = []}) => [error && failure(error), warnings.map(w => notice('warn', said(w)))];

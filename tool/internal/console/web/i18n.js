@@ -27,6 +27,13 @@ export function remember(received) {
 
 export const idOf = text => phrases.get(text)?.id ?? text;
 
+/** Returns the arguments of the outermost message with this id that ends a text. */
+export function argumentsOf(id, text) {
+  const phrase = phrases.get(text), last = phrase?.args.at(-1);
+  if (phrase?.id === id) return phrase.args;
+  return last && last !== text && text.endsWith(last) ? argumentsOf(id, last) : undefined;
+}
+
 const translations = new Map(Object.entries({...zhRemarks, ...zhServer, ...zh}));
 
 /** Returns a message's translation and arguments. An entry that spells out one argument, such as "retry {} is waiting", wins. */
