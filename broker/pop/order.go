@@ -221,15 +221,6 @@ func (t *orderTable) wakeLater(k queueKey, o *orderInfo) (blocked bool) {
 	return until > 0
 }
 
-// wakeQueue has one waiter of each kind look at a queue.
-func (s *Service) wakeQueue(k queueKey) {
-	if s.o.Freed != nil {
-		s.o.Freed(k.topic, k.group)
-	}
-	s.polling.notifyOf(k)
-	s.watchers.notifyOf(k)
-}
-
 // find gives the information that a receipt belongs to. Called with mu.
 func (t *orderTable) find(r *Receipt, k queueKey, at codec.QueueOffset) (o *orderInfo, i int, err error) {
 	o = t.table[k]

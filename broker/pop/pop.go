@@ -44,6 +44,7 @@ type Response struct {
 	Taken     []Taken
 	req       *Request
 	table     *table
+	wakeUps   int64 // of the service, before the first read
 	// More tells that another pop would find something now.
 	More     bool
 	infos    infos
@@ -103,7 +104,8 @@ func (s *Service) pop(req *Request, popTime int64) (*Response, error) {
 		return nil, err
 	}
 	set := s.o.Settings()
-	resp := &Response{table: t, PopTime: popTime, ReviveQID: codec.PopOrderReviveQueue, req: req, Body: req.Buf[:0]}
+	resp := &Response{table: t, PopTime: popTime, ReviveQID: codec.PopOrderReviveQueue, req: req, Body: req.Buf[:0],
+		wakeUps: s.wakeUps.Load()}
 	if req.Order {
 		resp.retryLimit, _ = s.o.RetryLimit(req.Group)
 		resp.byKey = req.Lite == nil && s.ordersByKey(req.Group)
@@ -229,6 +231,8 @@ func (s *Service) popQueue(resp *Response, set *Settings, topic string, queueID 
 	keyed, err := s.checkKeyed(resp.table, q, resp.byKey)
 	if err != nil || !keyed && set.InflightThreshold > 0 && resp.table.invisible(q.queueKey) > set.InflightThreshold {
 		resp.Rest, resp.err = resp.Rest+int64(max(end-at, 0)), cmp.Or(err, resp.err)
+		q.throttled = end > at
+		s.activate(q)
 		return
 	}
 	if req.Order && !keyed && s.order.blocked(req.AttemptID, q.queueKey, req.Invisible) {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"skylark/codec"
+	"skylark/internal/atomicmax"
 )
 
 // queueKey names a group's view of a queue.
@@ -20,10 +21,13 @@ type queueKey struct {
 // queue is a group's position in a queue. mu is held while somebody pops.
 type queue struct {
 	queueKey
-	mu   sync.Mutex
-	next codec.QueueOffset // behind what was popped, -1 = nothing was
-	wait []waiting         // pops whose offset is not committed yet, oldest first
-	used atomic.Int64      // ms
+	mu    sync.Mutex
+	next  codec.QueueOffset // behind what was popped, -1 = nothing was
+	wait  []waiting         // pops whose offset is not committed yet, oldest first
+	used  atomic.Int64      // ms
+	woken atomic.Int64      // Service.wakeUps at its last one
+	// throttled means that a pop has stopped at Settings.InflightThreshold. It looks again after a tick.
+	throttled bool
 	// unordered means that no acks of orderly pops lie ahead, which spares other pops the order table.
 	unordered bool
 	// unnoted means that the offset has moved on from noted, and no record says so.
@@ -70,6 +74,32 @@ func (s *Service) peekQueue(k queueKey) *queue {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.queues[k]
+}
+
+// wakeQueue has one waiter of each kind look at a queue.
+func (s *Service) wakeQueue(k queueKey) {
+	if q := s.peekQueue(k); q != nil {
+		atomicmax.Raise(&q.woken, s.wakeUps.Add(1))
+	}
+	if s.o.Freed != nil {
+		s.o.Freed(k.topic, k.group)
+	}
+	s.polling.notifyOf(k)
+	s.watchers.notifyOf(k)
+}
+
+// FreedSince reports whether an ack, a timeout or a reset has freed one of the queues since a pop began to read them. Call
+// it after Polling.Park, since that wake-up may have come too early. Lite topics have Options.Freed instead.
+func (s *Service) FreedSince(resp *Response) bool {
+	if resp.req.Lite != nil || s.wakeUps.Load() == resp.wakeUps {
+		return false
+	}
+	for k := range s.queuesOf(resp.req) {
+		if q := s.peekQueue(k); q != nil && q.woken.Load() > resp.wakeUps {
+			return true
+		}
+	}
+	return false
 }
 
 // later has the offset of a pop committed when it is time, which may be now. Called with q.mu.
@@ -184,7 +214,11 @@ func (s *Service) advanceAll() {
 			delete(s.active, q)
 			s.mu.Unlock()
 		}
-		q.mu.Unlock()
+		throttled := q.throttled
+		q.throttled = false
+		if q.mu.Unlock(); throttled {
+			s.wakeQueue(q.queueKey)
+		}
 	}
 }
 

@@ -136,6 +136,7 @@ type Service struct {
 	reviveTopic string
 	started     atomic.Int64 // ms, when it began to serve
 	pops        atomic.Uint32
+	wakeUps     atomic.Int64 // counts the calls of wakeQueue
 	lastRecord  atomic.Int64 // end of the last record that this master has appended
 	lastPut     atomic.Int64 // see LastPut
 	table       atomic.Pointer[table]

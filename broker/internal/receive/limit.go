@@ -34,7 +34,7 @@ func (q *poll) limitRate(grant *rate.Grant, now int64) bool {
 		}
 		code = codec.RespPollingFull
 	}
-	q.svc.engine.Polling().Notify(q.req.Topic, q.req.Group, q.req.QueueID) // a message may have woken only this poll
+	q.wakeNext()
 	q.replyEmpty(code)
 	return false
 }

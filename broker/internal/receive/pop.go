@@ -19,6 +19,7 @@ import (
 	"skylark/broker/topic"
 	"skylark/codec"
 	"skylark/internal/budget"
+	"skylark/internal/chans"
 	"skylark/internal/clock"
 	"skylark/internal/rate"
 	"skylark/internal/shared/access"
@@ -119,14 +120,7 @@ func (svc *Service) AwaitPop(ctx context.Context, h *codec.PopMessageRequestHead
 	return <-done
 }
 
-func (q *poll) isCanceled() bool {
-	select {
-	case <-q.canceled:
-		return true
-	default:
-		return false
-	}
-}
+func (q *poll) isCanceled() bool { return chans.Closed(q.canceled) }
 
 // newPoll validates a pop and registers its subscription.
 func (svc *Service) newPoll(h *codec.PopMessageRequestHeader, c reactor.Conn, caller *access.Caller,
@@ -235,8 +229,9 @@ func (svc *Service) resolve(topicName, groupName string, queueID int32, remote n
 // serve pops and responds. If there is no message and last is false, it parks the poll.
 func (q *poll) serve(last bool, grant *rate.Grant) {
 	svc := q.svc
-	if clients.Closed(q.conn) {
-		return // nobody would get the messages
+	if clients.Closed(q.conn) { // nobody would get the messages
+		q.wakeNext()
+		return
 	}
 	if svc.awaitsReplicas() {
 		q.done(Result{}, errReplicasBehind)
@@ -272,7 +267,7 @@ func (q *poll) serve(last bool, grant *rate.Grant) {
 		q.count(resp, began)
 		q.replyConfirmed(resp)
 		if resp.More {
-			svc.engine.Polling().Notify(q.req.Topic, q.req.Group, q.req.QueueID)
+			q.wakeNext()
 		}
 	case last, began >= q.deadline:
 		q.reply(codec.RespPollingTimeout, store.GetNoMessageInQueue, resp)
@@ -280,6 +275,9 @@ func (q *poll) serve(last bool, grant *rate.Grant) {
 		q.park(resp, ends)
 	}
 }
+
+// wakeNext is called when the poll may leave messages, since those have woken no other.
+func (q *poll) wakeNext() { q.svc.engine.Polling().Notify(q.req.Topic, q.req.Group, q.req.QueueID) }
 
 // park parks the poll. ends is the state of its queues before they were read.
 func (q *poll) park(resp *pop.Response, ends int64) {
@@ -297,10 +295,10 @@ func (q *poll) park(resp *pop.Response, ends int64) {
 	}
 	svc.o.Clients.ForgetIfClosed(q.conn)
 	switch {
-	case q.isCanceled(), q.lite.HasReady():
+	case q.isCanceled(), q.lite.HasReady(), svc.engine.FreedSince(resp):
 		svc.engine.Polling().Fire(w)
 	case resp.More:
-		svc.engine.Polling().Notify(q.req.Topic, q.req.Group, q.req.QueueID)
+		q.wakeNext()
 	case q.lite == nil && svc.engine.Ends(q.req.Topic, q.req.Group, q.req.QueueID) != ends:
 		svc.engine.Polling().Fire(w) // a message arrived since the read
 	}
@@ -343,7 +341,7 @@ func (q *poll) wake(expired bool, grant rate.Grant) {
 	}
 	if err := q.caller.Resume(q.req.Topic, q.req.Group, q.conn.RemoteAddr()); err != nil || q.isCanceled() {
 		q.done(Result{}, cmp.Or(err, context.Canceled))
-		svc.engine.Polling().Notify(q.req.Topic, q.req.Group, q.req.QueueID) // a message may have woken only this poll
+		q.wakeNext()
 		return
 	}
 	t, g := svc.o.Topics.Get(q.req.Topic), svc.o.Groups.Get(q.req.Group)
