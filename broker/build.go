@@ -334,7 +334,6 @@ func (b *Broker) buildRemoting(h inside.Hooks) {
 		Consume: b.consume, Receive: b.receive, Manage: b.manage, Cluster: b.cluster, Server: b.server,
 		Settings: b.remoteSettings(), Statics: b.statics, StaticQueues: b.staticQueues, Mirrors: b.mirrors,
 		Interceptors: h.Interceptors, Access: b.access, Admit: b.admit, PageCacheBusy: h.PageCacheBusy, Retire: b.retire,
-		CheckChange: b.checkChange,
 	})
 }
 

@@ -11,7 +11,6 @@ import (
 	"sync/atomic"
 
 	"skylark/internal/nearest"
-	"skylark/internal/nextstart"
 	"skylark/internal/wording"
 )
 
@@ -43,17 +42,6 @@ func newSet(server servers, objs ...any) *Set {
 		changed: map[string]string{}}
 	s.publish(s.next)
 	return s
-}
-
-func init() {
-	nextstart.Settings = func(set any) any {
-		s := set.(*Set)
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		next := newSet(s.server, s.next.clone()...)
-		next.defaults, next.check = s.defaults, s.check
-		return next
-	}
 }
 
 func (s *Set) publish(sn snapshot) {

@@ -2,7 +2,6 @@ package remoting
 
 import (
 	"encoding/json"
-	"sync"
 
 	"skylark/codec"
 	"skylark/codec/body"
@@ -14,8 +13,6 @@ import (
 // configProcessor serves UPDATE_BROKER_CONFIG (25), GET_BROKER_CONFIG (26). In Java: AdminBrokerProcessor.
 type configProcessor struct {
 	settings    *update.Settings
-	check       func(text string) error
-	changing    sync.Mutex // from a check to its change
 	startMillis int64
 }
 
@@ -36,11 +33,6 @@ func (p *configProcessor) get(r *rpc.Request) response {
 }
 
 func (p *configProcessor) update(r *rpc.Request) response {
-	p.changing.Lock()
-	defer p.changing.Unlock()
-	if err := p.check(string(r.Cmd.Body)); err != nil {
-		return failureIf(err, codec.RespInvalidParameter)
-	}
 	p.settings.Change(r)
 	return deferred
 }

@@ -58,8 +58,6 @@ type Options struct {
 
 	Server   *rpc.Server
 	Settings *update.Settings
-	// CheckChange may refuse the text of a change before Settings gets it.
-	CheckChange func(text string) error
 	// PageCacheBusy reports that appends are stalled.
 	PageCacheBusy func() bool
 	// Interceptors run before forwarding and the role check.

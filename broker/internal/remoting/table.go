@@ -144,7 +144,7 @@ func addMetadataRows(t *reqtable.Table, p *pools, o *Options) {
 	t.Add(codec.ReqQueryTopicsByConsumer, p.admin, reqtable.Group, reqtable.Get, withHeader(groups.topics))
 	t.Add(codec.ReqQuerySubscriptionByConsumer, p.admin, topicAndGroup, reqtable.Get, withHeader(groups.subscription))
 
-	settings := &configProcessor{settings: o.Settings, check: o.CheckChange, startMillis: o.Self.StartMillis}
+	settings := &configProcessor{o.Settings, o.Self.StartMillis}
 	t.Add(codec.ReqGetBrokerConfig, p.admin, reqtable.Cluster, reqtable.Get, noArgs(settings.get))
 	t.Add(codec.ReqUpdateBrokerConfig, p.admin, reqtable.Cluster, reqtable.Update, noArgs(settings.update))
 
