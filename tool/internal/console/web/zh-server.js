@@ -555,8 +555,6 @@ export default {
   "{}: {} to {}: {}": '{}：请求 {} 发往 {} 时：{}',
   "{}={} is not a group and a number of bytes": '{}={} 不是消费组和字节数',
   "{}@{} is not exist!": '{}@{} 不存在',
-  "nothing was changed, because the broker would not start again: {}": '未做任何更改，否则 Broker 将无法再次启动：{}',
-  "the store has data that needs {}={}, not {}": '存储中的数据要求 {}={}，而不是 {}',
 
   // A failed handover: the master's reasons
   "handover: this broker is not the master": '此 Broker 不是主节点',
