@@ -15,16 +15,11 @@ import (
 // producerGroup is the group that the load's messages carry.
 const producerGroup = "skylark_bench_producer"
 
-// ticking is a clock for message ids that is read once for many: the ids of one turn differ in their counter.
-type ticking struct{ at time.Time }
-
-func (t *ticking) now() time.Time { return t.at }
-
 // builder makes the requests of one connection: one template for each queue and tag, taken in turn.
 type builder struct {
 	templates []*client.SendTemplate
 	next      int
-	clock     *ticking
+	now       time.Time // read once for many messages: the ids of one turn differ in their counter
 	run       uint64
 	producer  uint32
 	stamped   bool
@@ -43,10 +38,10 @@ type builder struct {
 // queues in turn.
 func newBuilder(o *Options, topics []string, queues []client.Queue, producer uint32, run uint64,
 	base time.Time) (*builder, error) {
-	b := &builder{clock: &ticking{at: base}, run: run, producer: producer, stamped: o.stamped(), base: base.UnixNano(),
+	b := &builder{now: base, run: run, producer: producer, stamped: o.stamped(), base: base.UnixNano(),
 		batch: o.Batch}
 	host := netip.AddrFrom4([4]byte{127, 0, 0, 1})
-	b.ids = codec.NewUniqueIDGenerator(host, os.Getpid(), uint32(run)+producer, b.clock.now)
+	b.ids = codec.NewUniqueIDGenerator(host, os.Getpid(), uint32(run)+producer, func() time.Time { return b.now })
 	body, sysFlag, err := b.prepareBody(o)
 	if err != nil {
 		return nil, err
@@ -157,14 +152,11 @@ func (b *builder) prepareBody(o *Options) (body []byte, sysFlag int32, err error
 // frameBytes is about what a request takes.
 func (b *builder) frameBytes() int { return b.templates[0].HeadBytes() + len(b.body) }
 
-// tick sets the time of the messages that follow.
-func (b *builder) tick(now time.Time) { b.clock.at = now }
-
 // append appends the next request. seq is the number of its first message, due the time since the run's base.
 func (b *builder) append(dst []byte, opaque int32, seq uint64, due int64) []byte {
 	t := b.templates[b.next%len(b.templates)]
 	b.next++
-	send := client.Send{Opaque: opaque, BornMillis: b.clock.at.UnixMilli(), Key: seq, BodyBytes: len(b.body)}
+	send := client.Send{Opaque: opaque, BornMillis: b.now.UnixMilli(), Key: seq, BodyBytes: len(b.body)}
 	if b.inProp {
 		var raw [StampBytes]byte
 		b.stamp(seq, due).put(raw[:])

@@ -28,12 +28,9 @@ type consumer struct {
 	checks  []*Checker // of each group; none if nobody asks
 
 	got   atomic.Int64 // messages of the measured part
-	stop  context.CancelCauseFunc
+	stop  context.CancelFunc
 	ready sync.WaitGroup // until every connection has its pulls at the broker
 }
-
-// errEnough ends consumers that have all they want.
-var errEnough = errors.New("bench: enough")
 
 // newConsumer finds where each group begins.
 func newConsumer(ctx context.Context, o *Options, t *target, run uint64, tl *timeline) (*consumer, error) {
@@ -76,8 +73,8 @@ func (t *target) ensureGroup(ctx context.Context, addr, group string) error {
 	if client.IsResponse(err, codec.RespSubscriptionGroupNotExist) {
 		err = t.c.CreateGroup(ctx, addr, body.NewSubscriptionGroupConfig(group))
 	}
-	var refused *client.ResponseError
-	if err == nil || errors.As(err, &refused) { // a 4.x broker: it makes groups, or the pulls say that it does not
+	_, refused := errors.AsType[*client.ResponseError](err)
+	if err == nil || refused { // a 4.x broker: it makes groups, or the pulls say that it does not
 		return nil
 	}
 	return fmt.Errorf("bench: group %s at %s: %w", group, addr, err)
@@ -132,7 +129,6 @@ func (p *puller) add(ctx context.Context, group string, q client.Queue, starts o
 	if err != nil {
 		return fmt.Errorf("bench: where to begin in queue %d at %s: %w", q.ID, q.Addr, err)
 	}
-	pq.group = []byte(group)
 	p.queues = append(p.queues, pq)
 	return nil
 }
@@ -190,7 +186,7 @@ func (c *consumer) begin(ctx context.Context, group string, q client.Queue, star
 		}
 		starts[q] = s
 	}
-	pq := &pullQueue{id: q.ID, first: s.first, next: s.first, end: s.end}
+	pq := &pullQueue{id: q.ID, group: []byte(group), first: s.first, next: s.first, end: s.end}
 	from := c.o.From
 	if c.e2e {
 		from = FromLast
@@ -213,12 +209,12 @@ func (c *consumer) begin(ctx context.Context, group string, q client.Queue, star
 
 // consume pulls until all queues are read, the count is reached, or ctx ends.
 func (c *consumer) consume(ctx context.Context, conns []net.Conn) error {
-	ctx, c.stop = context.WithCancelCause(ctx)
-	defer c.stop(nil)
+	ctx, c.stop = context.WithCancel(ctx)
+	defer c.stop()
 	errs := make([]error, len(conns))
 	fanout.Range(len(conns), len(conns), func(i int) {
 		if errs[i] = c.pullers[i].run(ctx, conns[i]); errs[i] != nil {
-			c.stop(errs[i])
+			c.stop()
 		}
 	})
 	return errors.Join(errs...)
@@ -230,7 +226,7 @@ func (c *consumer) count(now, messages int64) {
 		return
 	}
 	if got := c.got.Add(messages); c.o.Kind == Consume && c.o.Count > 0 && got >= c.o.Count {
-		c.stop(errEnough)
+		c.stop()
 	}
 }
 

@@ -108,11 +108,8 @@ func (o *grpcOptions) prepare(ctx context.Context) error {
 	if _, err := c.TopicConfig(ctx, o.broker, o.Topic); !client.IsResponse(err, codec.RespTopicNotExist) {
 		return err
 	}
-	var topic body.TopicConfig
-	topic.SetDefaults()
 	queues := int32(DefaultOptions(Produce).Queues)
-	topic.TopicName, topic.ReadQueueNums, topic.WriteQueueNums = o.Topic, queues, queues
-	err := errors.Join(c.CreateTopic(ctx, o.broker, &topic),
+	err := errors.Join(c.CreateTopic(ctx, o.broker, newTopic(o.Topic, queues)),
 		c.CreateGroup(ctx, o.broker, body.NewSubscriptionGroupConfig(o.Group)))
 	for id := int32(0); id < queues && err == nil; id++ {
 		err = c.CommitOffset(ctx, o.broker, o.Group, o.Topic, id, 0)

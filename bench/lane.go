@@ -257,7 +257,7 @@ func (l *lane) fill(now int64) {
 	if l.w == nil {
 		return
 	}
-	l.b.tick(l.p.tl.base.Add(time.Duration(now)))
+	l.b.now = l.p.tl.base.Add(time.Duration(now))
 	sent := int64(0)
 	for l.inflight < l.window() && l.next-l.oldest < uint32(len(l.slots)) {
 		due := now

@@ -31,7 +31,7 @@ func (l *lane) runOneway(ctx context.Context, nc net.Conn) {
 	var buf []byte
 	for ctx.Err() == nil {
 		now := l.p.tl.now()
-		l.b.tick(l.p.tl.base.Add(time.Duration(now)))
+		l.b.now = l.p.tl.base.Add(time.Duration(now))
 		buf = buf[:0]
 		n := int64(0)
 		for len(buf) < onewayBytes && l.p.claim(now) {

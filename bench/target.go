@@ -124,13 +124,10 @@ func (t *target) createEverywhere(ctx context.Context) (*body.TopicRouteData, er
 }
 
 func (t *target) create(ctx context.Context, addr string) error {
-	c := &body.TopicConfig{}
-	c.SetDefaults()
-	c.TopicName, c.ReadQueueNums, c.WriteQueueNums = t.topic(), int32(t.o.Queues), int32(t.o.Queues)
 	if t.o.Topics > 1 {
-		return t.createTopics(ctx, addr, c)
+		return t.createTopics(ctx, addr)
 	}
-	return t.c.CreateTopic(ctx, addr, c)
+	return t.c.CreateTopic(ctx, addr, newTopic(t.topic(), int32(t.o.Queues)))
 }
 
 // fromBroker asks the one broker that was named.
@@ -138,10 +135,7 @@ func (t *target) fromBroker(ctx context.Context) error {
 	addr := t.o.Broker
 	c, err := t.c.TopicConfig(ctx, addr, t.topic())
 	if err == nil && t.o.Topics > 1 || client.IsResponse(err, codec.RespTopicNotExist) && t.o.makes() {
-		if err = t.create(ctx, addr); err == nil {
-			c = &body.TopicConfig{Perm: codec.PermRead | codec.PermWrite, ReadQueueNums: int32(t.o.Queues),
-				WriteQueueNums: int32(t.o.Queues)}
-		}
+		c, err = newTopic(t.topic(), int32(t.o.Queues)), t.create(ctx, addr)
 	}
 	if err != nil {
 		return fmt.Errorf("bench: topic %s at %s: %w", t.o.Topic, addr, err)

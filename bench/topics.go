@@ -49,13 +49,11 @@ func (t *target) topic() string { return t.o.topicName(max(t.o.Topics, 1) - 1) }
 
 // createTopics makes all topics, or gives them the configuration c, in batches; a broker that has no request for that
 // gets them one by one.
-func (t *target) createTopics(ctx context.Context, addr string, c *body.TopicConfig) error {
+func (t *target) createTopics(ctx context.Context, addr string) error {
 	for batch := range slices.Chunk(t.o.topicNames(), createBatch) {
 		var list []*body.TopicConfig
 		for _, name := range batch {
-			one := *c
-			one.TopicName = name
-			list = append(list, &one)
+			list = append(list, newTopic(name, int32(t.o.Queues)))
 		}
 		err := t.createList(ctx, addr, list)
 		if client.IsResponse(err, codec.RespRequestCodeNotSupported) {
@@ -86,4 +84,11 @@ func (t *target) createEach(ctx context.Context, addr string, list []*body.Topic
 		}
 	}
 	return nil
+}
+
+func newTopic(name string, queues int32) *body.TopicConfig {
+	c := &body.TopicConfig{}
+	c.SetDefaults()
+	c.TopicName, c.ReadQueueNums, c.WriteQueueNums = name, queues, queues
+	return c
 }

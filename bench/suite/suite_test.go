@@ -309,10 +309,10 @@ func TestFigures(t *testing.T) {
 func TestProperties(t *testing.T) {
 	require.Equal(t, map[string]string{"flushDiskType": "SYNC_FLUSH", "a": "b=c"},
 		properties("#comment\nflushDiskType=SYNC_FLUSH\n a = b=c \nrest"))
-	require.True(t, (&target{addr: "127.0.0.1:1"}).local())
-	require.True(t, (&target{addr: "localhost:1"}).local())
-	require.False(t, (&target{addr: "192.0.2.1:1"}).local())
-	require.False(t, (&target{addr: "example.org:1"}).local())
+	require.True(t, isLocal("127.0.0.1:1"))
+	require.True(t, isLocal("localhost:1"))
+	require.False(t, isLocal("192.0.2.1:1"))
+	require.False(t, isLocal("example.org:1"))
 	require.Zero(t, listenerPID("192.0.2.1:1"))
 	require.Zero(t, (&evicted{}).percent())
 	require.False(t, math.IsNaN((&evicted{bytes: 4, resident: 1}).percent()))

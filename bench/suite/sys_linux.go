@@ -17,7 +17,7 @@ import (
 
 // listenerPID finds the process of this machine that listens on the port; 0 if none is found, or it is another user's.
 func listenerPID(addr string) int {
-	if !(&target{addr: addr}).local() {
+	if !isLocal(addr) {
 		return 0
 	}
 	_, text, err := net.SplitHostPort(addr)

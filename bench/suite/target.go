@@ -124,7 +124,7 @@ func (t *target) describe(ctx context.Context, o *Options) error {
 	if conf["transientStorePoolEnable"] == "true" {
 		t.flush += ", transientStorePool"
 	}
-	if !t.local() {
+	if !isLocal(t.addr) {
 		return nil
 	}
 	if t.logDir = conf["storePathCommitLog"]; t.logDir == "" && conf["storePathRootDir"] != "" {
@@ -144,12 +144,9 @@ func properties(text string) map[string]string {
 	return out
 }
 
-// local tells that the broker is on this machine.
-func (t *target) local() bool {
-	host, _, err := net.SplitHostPort(t.addr)
-	if err != nil {
-		return false
-	}
+// isLocal tells that the broker is on this machine.
+func isLocal(addr string) bool {
+	host, _, _ := net.SplitHostPort(addr) // empty for a malformed address
 	if host == "localhost" {
 		return true
 	}

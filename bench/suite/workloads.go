@@ -10,6 +10,7 @@ import (
 	"skylark/bench"
 	"skylark/bench/internal/coldload"
 	"skylark/bench/internal/runner"
+	"skylark/internal/ops"
 )
 
 // Better is the direction of a figure.
@@ -315,13 +316,9 @@ func coldCatchUp(ctx context.Context, e *env) ([]value, error) {
 	}()
 	catchUp := e.options(bench.Consume, "cold")
 	catchUp.Conns, catchUp.CPUPid = coldload.Consumers, 0
-	least := time.NewTimer(max(e.time(openTime/8), shortestLive)) // a small catch-up is over before the first send
-	defer least.Stop()
+	least := time.Now().Add(max(e.time(openTime/8), shortestLive)) // a small catch-up is over before the first send
 	r, err := e.run(ctx, catchUp)
-	select {
-	case <-least.C:
-	case <-ctx.Done():
-	}
+	ops.Wait(ctx, time.Until(least))
 	stop()
 	if err = errors.Join(err, <-sending); err != nil {
 		return nil, err
