@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -87,15 +88,9 @@ type Broker struct {
 func New(o Options) (*Broker, error) { return newBroker(o, inside.Hooks{}) }
 
 func newBroker(o Options, h inside.Hooks) (*Broker, error) {
-	if o.FS == nil {
-		o.FS = vfs.OS
-	}
-	if o.Clock == nil {
-		o.Clock = clock.System
-	}
-	if o.Log == nil {
-		o.Log = slog.Default()
-	}
+	o.FS = cmp.Or(o.FS, vfs.OS)
+	o.Clock = cmp.Or(o.Clock, clock.System)
+	o.Log = cmp.Or(o.Log, slog.Default())
 	b := &Broker{o: o, log: o.Log.With("part", "broker"), outdated: make(chan struct{})}
 	b.outdate = sync.OnceFunc(func() { close(b.outdated) })
 	startMillis := o.Clock.Millis()

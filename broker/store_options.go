@@ -14,6 +14,7 @@ import (
 	"skylark/broker/internal/tasks"
 	"skylark/broker/schedule"
 	"skylark/config"
+	"skylark/internal/chans"
 	"skylark/internal/shared/storeconf"
 	"skylark/internal/vfs"
 	"skylark/store"
@@ -79,12 +80,7 @@ func (b *Broker) storeOptions() store.Options {
 	o.LogMaxBytes, o.DeleteAtAnyHour = own.CommitLogMaxBytes, own.DeleteAtAnyHour
 	o.ScrubBytesPerSecond, o.ScrubInterval = own.ScrubBytesPerSecond, tasks.Millis(own.ScrubIntervalMillis)
 	o.FS, o.Clock, o.Log = b.o.FS, b.o.Clock, b.o.Log.With("part", "store")
-	signalFailure := func() {
-		select {
-		case b.storeFailed <- struct{}{}:
-		default:
-		}
-	}
+	signalFailure := func() { chans.Notify(b.storeFailed) }
 	o.Listener = store.Listener{
 		Arrived: b.arrived,
 		Cutting: b.horizons.Cut,

@@ -189,7 +189,7 @@ func checkRegistration(r *Registration) error {
 func (m *ConsumerManager) enter(r *Registration) (*Consumers, error) {
 	id := r.Client.Conn.ID()
 	c := m.Get(r.Group)
-	if c != nil && c.has(id) {
+	if c != nil && c.Has(r.Client.Conn) {
 		return c, nil
 	}
 	switch {
@@ -206,12 +206,6 @@ func (m *ConsumerManager) enter(r *Registration) (*Consumers, error) {
 	m.conns[id] = append(m.conns[id], r.Group)
 	m.members++
 	return c, nil
-}
-
-func (c *Consumers) has(id uint64) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.clients[id] != nil
 }
 
 func (c *Consumers) connsLocked() []reactor.Conn {

@@ -57,8 +57,7 @@ func newConsumers(group string) *Consumers {
 	c := &Consumers{Group: group, clients: map[uint64]*Client{}, ids: map[string]int{},
 		signatures: map[string]uint64{}, spoken: map[uint64]*signature{}}
 	c.subs.Store(&map[string]*Subscription{})
-	m := body.Clustering
-	c.model.Store(&m)
+	c.model.Store(new(body.Clustering))
 	return c
 }
 
@@ -88,7 +87,11 @@ func (c *Consumers) Pushes() bool {
 }
 
 // Has tells whether a connection is a member.
-func (c *Consumers) Has(conn reactor.Conn) bool { return c.has(conn.ID()) }
+func (c *Consumers) Has(conn reactor.Conn) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.clients[conn.ID()] != nil
+}
 
 // Clients are the members, by client id.
 func (c *Consumers) Clients() []*Client {

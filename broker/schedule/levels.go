@@ -44,8 +44,6 @@ func (l Levels) Delay(level int) time.Duration {
 
 // DueMillis is when a message of that level, stored then, is due: the tagsCode of its queue entry.
 func (l Levels) DueMillis(level int, storeTimestamp int64) int64 {
-	if level > len(l.delay) {
-		level = len(l.delay)
-	}
+	level = min(level, len(l.delay))
 	return storeTimestamp + l.Delay(level).Milliseconds()
 }

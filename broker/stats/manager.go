@@ -98,7 +98,7 @@ func New(o Options) *Manager {
 	m.put, m.get = m.Counter(BrokerPutNums, o.Cluster), m.Counter(BrokerGetNums, o.Cluster)
 	m.putOwn, m.getOwn = m.Counter(BrokerPutOwn, o.Cluster), m.Counter(BrokerGetOwn, o.Cluster)
 	m.ack, m.ck = m.Counter(BrokerAckNums, o.Cluster), m.Counter(BrokerCkNums, o.Cluster)
-	m.totals.init(now)
+	m.totals.day = dayOf(now)
 	return m
 }
 

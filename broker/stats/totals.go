@@ -17,8 +17,6 @@ func dayOf(millis int64) int {
 	return y*10000 + int(m)*100 + d
 }
 
-func (t *totals) init(now int64) { t.day = dayOf(now) }
-
 func (t *totals) sample(now, put, get int64) {
 	if d := dayOf(now); d != t.day {
 		t.day = d

@@ -28,9 +28,8 @@ func (p *Peer) ResetOffset(alter func(h *codec.ResetOffsetRequestHeader)) *codec
 // OffsetOfGroup asks as a client does; -1: none.
 func (p *Peer) OffsetOfGroup(groupName, topicName string, queueID int32) int64 {
 	p.T.Helper()
-	set := false
 	answer := p.Call(codec.ReqQueryConsumerOffset, &codec.QueryConsumerOffsetRequestHeader{ConsumerGroup: groupName,
-		Topic: topicName, QueueID: queueID, SetZeroIfNotFound: &set}, nil)
+		Topic: topicName, QueueID: queueID, SetZeroIfNotFound: new(false)}, nil)
 	if answer.Code == codec.RespQueryNotFound {
 		return -1
 	}

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"io"
 	"log/slog"
 	"net"
 	"os"
@@ -250,7 +249,7 @@ type Senders struct {
 func (g *Guided) Send(addr string, n int) *Senders {
 	s := &Senders{stop: make(chan struct{})}
 	for i := range n {
-		c := client.New(client.Options{Log: slog.New(slog.NewTextHandler(io.Discard, nil))})
+		c := client.New(client.Options{Log: slog.New(slog.DiscardHandler)})
 		s.wg.Go(func() {
 			defer c.Close()
 			for k := 0; !chans.Closed(s.stop); k++ {

@@ -49,11 +49,7 @@ func (c *collector) archives() {
 	size := c.Gauge("skylark_archive_bytes", "Size of the compacted or tiered segments.", "archive")
 	damaged := c.Counter("skylark_archive_damaged_blocks_total", "Reads that met a damaged segment.", "archive")
 	for _, kind := range []string{"compacted", "tiered"} {
-		var fails int64
-		if strings.HasPrefix(c.info[kind+"State"], "failing") {
-			fails = 1
-		}
-		failing.Add(fails, kind)
+		failing.Flag(strings.HasPrefix(c.info[kind+"State"], "failing"), kind)
 		c.fromInfo(kind+"Bytes", size, kind)
 		damaged.Add(0, kind)
 		c.fromInfo(kind+"DamagedBlocks", damaged, kind)

@@ -140,9 +140,7 @@ func (svc *Service) publish(name string) {
 func (svc *Service) skipHidden(topics marks, download bool, stop <-chan struct{}) {
 	var err error
 	skip := func(name string, m mark) {
-		select {
-		case <-stop:
-		default:
+		if !chans.Closed(stop) {
 			fixed := svc.store.Horizon(name) == m.horizon()
 			err = cmp.Or(err, svc.store.SkipHidden(name, download && fixed && err == nil))
 		}

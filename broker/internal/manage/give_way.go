@@ -36,9 +36,7 @@ func giveWay(ck clock.Clock, logEnd func() codec.PhyOffset) func(elapsed time.Du
 			runtime.Gosched()
 		}
 		if float64(given) > crowdedShare*float64(elapsed) && ck.Now().Sub(began) > crowdedWait {
-			rested := make(chan struct{})
-			ck.AfterFunc(crowdedRest, func() { close(rested) })
-			<-rested
+			clock.Sleep(ck, crowdedRest, nil, nil)
 		}
 		given += ck.Now().Sub(began)
 	}

@@ -11,6 +11,7 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/nested"
 	"skylark/internal/shared/insight"
 )
 
@@ -155,10 +156,7 @@ func (s *source) offsets(ctx context.Context) (offsetTable, error) {
 		mu.Lock()
 		defer mu.Unlock()
 		key := offsetKey(q.topic, q.group)
-		if table[key] == nil {
-			table[key] = map[int32]codec.QueueOffset{}
-		}
-		table[key][q.id] = at
+		nested.Inner(table, key)[q.id] = at
 		return err
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"skylark/codec"
+	"skylark/internal/nested"
 	"skylark/internal/recmark"
 	"skylark/internal/shared/insight"
 )
@@ -195,13 +196,8 @@ func (r *runner) saveOffsets() error {
 			delete(r.theirs, k)
 			continue
 		}
-		if byTopic[k.topic] == nil {
-			byTopic[k.topic] = map[string]map[int32]codec.QueueOffset{}
-		}
-		if byTopic[k.topic][k.group] == nil {
-			byTopic[k.topic][k.group] = map[int32]codec.QueueOffset{}
-		}
-		byTopic[k.topic][k.group][k.id] = at
+		groups := nested.Inner(byTopic, k.topic)
+		nested.Inner(groups, k.group)[k.id] = at
 	}
 	names := slices.DeleteFunc(slices.Collect(maps.Keys(byTopic)), func(name string) bool {
 		return reflect.DeepEqual(byTopic[name], rec.topics[name].Offsets)

@@ -16,6 +16,7 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/chans"
 	"skylark/internal/rate"
 	"skylark/internal/shared/insight"
 	"skylark/internal/wording"
@@ -140,12 +141,7 @@ func (r *runner) producersWait() bool {
 }
 
 // hurry begins the next round at once.
-func (r *runner) hurry() {
-	select {
-	case r.wake <- struct{}{}:
-	default:
-	}
-}
+func (r *runner) hurry() { chans.Notify(r.wake) }
 
 // awaitRound returns the result of a round that begins after the call.
 func (r *runner) awaitRound(ctx context.Context) error {

@@ -431,8 +431,7 @@ func (r *Registrar) register(ctx context.Context, addr string, data []byte, e ex
 
 // result logs the first failure of a name server and its recovery, and schedules a retry unless the name server refused.
 func (r *Registrar) result(addr string, err error) {
-	var refused *client.ResponseError
-	if err != nil && !errors.As(err, &refused) {
+	if _, refused := errors.AsType[*client.ResponseError](err); err != nil && !refused {
 		r.retry(addr)
 	}
 	r.mu.Lock()
@@ -461,20 +460,17 @@ func (r *Registrar) Close(ctx context.Context) {
 	<-r.done
 	ctx, cancel := context.WithTimeout(ctx, unregisterTimeout)
 	defer cancel()
-	var wg sync.WaitGroup
-	for _, addr := range r.servers.Addrs() {
+	servers := r.servers.Addrs()
+	fanout.Each(servers, len(servers), func(addr string) {
 		if _, taken := r.nameTaken.Load(addr); taken {
-			continue // the routes are another broker's
+			return // the routes are another broker's
 		}
-		wg.Go(func() {
-			c := r.o.Config.Broker()
-			req := protocol.NewRequest(codec.ReqUnregisterBroker, &codec.UnregisterBrokerRequestHeader{BrokerName: c.BrokerName,
-				BrokerAddr: r.o.Self.RouteAddr(), ClusterName: c.BrokerClusterName, BrokerID: r.o.Config.Broker().BrokerId})
-			if _, err := r.client.Do(ctx, addr, req); err != nil {
-				r.o.Log.Warn("not unregistered", "namesrv", addr, "error", err)
-			}
-		})
-	}
-	wg.Wait()
+		c := r.o.Config.Broker()
+		req := protocol.NewRequest(codec.ReqUnregisterBroker, &codec.UnregisterBrokerRequestHeader{BrokerName: c.BrokerName,
+			BrokerAddr: r.o.Self.RouteAddr(), ClusterName: c.BrokerClusterName, BrokerID: r.o.Config.Broker().BrokerId})
+		if _, err := r.client.Do(ctx, addr, req); err != nil {
+			r.o.Log.Warn("not unregistered", "namesrv", addr, "error", err)
+		}
+	})
 	_ = r.client.Close()
 }

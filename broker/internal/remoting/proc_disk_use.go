@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"skylark/broker/internal/manage"
-	"skylark/broker/internal/refusal"
 	"skylark/codec"
 	"skylark/internal/shared/insight"
 	"skylark/reactor/rpc"
@@ -22,7 +21,7 @@ func (p *diskUseProcessor) topic(_ *rpc.Request, h *codec.TopicRequestHeader) re
 func (p *diskUseProcessor) topics(r *rpc.Request) response {
 	var names [insight.MaxUsageTopics + 1]string // an array bounds what a body can allocate
 	if err := json.Unmarshal(r.Cmd.Body, &names); err != nil {
-		return result(refusal.Newf(codec.RespInvalidParameter, "want a JSON list of topics: %v", err))
+		return failuref(codec.RespInvalidParameter, "want a JSON list of topics: %v", err)
 	}
 	return standardJSON(p.manage.TopicUsage(slices.DeleteFunc(names[:], func(name string) bool { return name == "" })))
 }

@@ -61,7 +61,7 @@ func newestThatFit(records [][]byte) [][]byte {
 func (p *queryProcessor) byOffset(r *rpc.Request, h *codec.ViewMessageRequestHeader) response {
 	record, err := p.manage.Message(h.Offset)
 	if err != nil {
-		return result(refusal.Newf(codec.RespSystemError, "can not find message by the offset, %d", h.Offset))
+		return failuref(codec.RespSystemError, "can not find message by the offset, %d", h.Offset)
 	}
 	if r.Cmd.Version > codec.Version550 && h.Topic != "" && !belongsTo(record, h.Topic) { // older tools may name any topic
 		return failuref(codec.RespNoPermission, "the message at %d is not one of the topic %s", h.Offset, h.Topic)

@@ -3,7 +3,6 @@ package remoting
 import (
 	"skylark/broker/internal/local"
 	"skylark/broker/internal/manage"
-	"skylark/broker/internal/refusal"
 	"skylark/broker/slave"
 	"skylark/codec"
 	"skylark/codec/body"
@@ -39,7 +38,7 @@ func (p *statsProcessor) progress(_ *rpc.Request, a *consumeStatsArgs) response 
 func (p *statsProcessor) timeSpan(_ *rpc.Request, h *codec.QueryConsumeTimeSpanRequestHeader) response {
 	spans, err := p.manage.TimeSpan(h.Topic, h.Group)
 	if err != nil {
-		return result(refusal.Newf(codec.RespTopicNotExist, "topic[%s] not exist", h.Topic))
+		return failuref(codec.RespTopicNotExist, "topic[%s] not exist", h.Topic)
 	}
 	return jsonBody(spans)
 }

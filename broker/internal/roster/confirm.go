@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"skylark/codec"
+	"skylark/internal/chans"
 	"skylark/internal/clock"
 )
 
@@ -46,10 +47,7 @@ func (t *Table) Await(e *Entry, required bool, c clock.Clock, done func()) bool 
 			end()
 		}
 	})
-	select {
-	case t.urgent <- struct{}{}:
-	default:
-	}
+	chans.Notify(t.urgent)
 	return true
 }
 

@@ -136,8 +136,7 @@ func (svc *Service) resend(rec *codec.Record, logicalID int32) error {
 	if err != nil {
 		return err
 	}
-	switch answer.Code {
-	case codec.RespFlushDiskTimeout, codec.RespFlushSlaveTimeout, codec.RespSlaveNotAvailable: // it is stored
+	if client.IsStored(answer.Code) {
 		return nil
 	}
 	return client.Check(req, answer)
