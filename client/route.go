@@ -64,8 +64,7 @@ func (n *NameServers) Do(ctx context.Context, req *codec.Command) (*codec.Comman
 			n.at.Store(uint32(at))
 			return answer, nil
 		}
-		var re *ResponseError
-		if errors.As(err, &re) {
+		if _, ok := errors.AsType[*ResponseError](err); ok {
 			refused = err
 		} else {
 			failed = err

@@ -51,7 +51,6 @@ type SendTemplate struct {
 	keys   []hole
 	typ    codec.SerializeType
 	ids    *codec.UniqueIDGenerator
-	body   int // headers' fixed part of the length
 }
 
 // hole is a place in the frame: from, to.
@@ -121,7 +120,6 @@ func NewSendTemplate(o TemplateOptions) (*SendTemplate, error) {
 	if err != nil {
 		return nil, err
 	}
-	t.body = len(t.head) - 4
 	return t, nil
 }
 
@@ -192,7 +190,7 @@ func (t *SendTemplate) AppendHead(dst []byte, s Send) []byte {
 	at := len(dst)
 	dst = append(dst, t.head...)
 	f := dst[at:]
-	binary.BigEndian.PutUint32(f, uint32(t.body+s.BodyBytes))
+	binary.BigEndian.PutUint32(f, uint32(len(t.head)-4+s.BodyBytes)) // the length does not count itself
 	if t.typ == codec.SerializeROCKETMQ {
 		binary.BigEndian.PutUint32(f[t.opaque.from:], uint32(s.Opaque))
 	} else {
