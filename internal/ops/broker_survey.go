@@ -71,26 +71,15 @@ func (s *Session) holdingsOf(ctx context.Context, b Broker) (*holdings, error) {
 }
 
 // replicasOf returns the registered members of a group, the master first.
-func (s *Session) replicasOf(ctx context.Context, name string) (replicas []Broker, _ error) {
+func (s *Session) replicasOf(ctx context.Context, name string) ([]Broker, error) {
 	if s.Broker != "" || s.Direct != "" {
 		return nil, Invalidf("this needs the whole cluster; give the name servers, and select no broker")
 	}
-	all, err := s.Brokers(ctx)
-	var known []string
-	for _, b := range all {
-		if known = append(known, b.Name); b.Name == name {
-			replicas = append(replicas, b)
-		}
-	}
-	switch {
-	case err != nil:
-		return nil, err
-	case len(replicas) == 0:
-		return nil, unknownName("broker", name, known)
-	case replicas[0].ID != codec.MasterID:
+	replicas, err := s.brokersNamed(ctx, name)
+	if err == nil && replicas[0].ID != codec.MasterID {
 		return nil, errorf("%s has no master", name)
 	}
-	return replicas, nil
+	return replicas, err
 }
 
 // surveyCluster asks the master of a group and all other masters of its cluster. Each must answer.

@@ -118,3 +118,18 @@ func (s *Session) Masters(ctx context.Context) (masters []Broker, err error) {
 func Only(brokers ...Broker) Selector {
 	return func(context.Context) ([]Broker, error) { return brokers, nil }
 }
+
+// brokersNamed returns the replicas of a broker name by id, and at least one.
+func (s *Session) brokersNamed(ctx context.Context, name string) (replicas []Broker, _ error) {
+	all, err := s.Brokers(ctx)
+	var known []string
+	for _, b := range all {
+		if known = append(known, b.Name); b.Name == name {
+			replicas = append(replicas, b)
+		}
+	}
+	if err != nil || len(replicas) == 0 {
+		return nil, cmp.Or(err, unknownName("broker", name, known))
+	}
+	return replicas, nil
+}

@@ -47,16 +47,9 @@ type ReplicaGroup struct {
 
 // GetReplicas describes a replica group.
 func (s *Session) GetReplicas(ctx context.Context, a *ReplicaArgs) (*ReplicaGroup, error) {
-	all, err := s.Brokers(ctx)
-	var names []string
-	var brokers []Broker
-	for _, b := range all {
-		if names = append(names, b.Name); b.Name == a.Name {
-			brokers = append(brokers, b)
-		}
-	}
-	if len(brokers) == 0 {
-		return nil, cmp.Or(err, unknownName("broker", a.Name, names))
+	brokers, err := s.brokersNamed(ctx, a.Name)
+	if err != nil {
+		return nil, err
 	}
 	g, byEpoch := &ReplicaGroup{Name: a.Name, Elections: []Election{}}, map[int32]Election{}
 	if g.Replicas, err = s.brokerStatuses(ctx, brokers); err != nil {
@@ -88,9 +81,8 @@ func totalReplicas(settings map[string]string) int {
 
 // countReplicas warns of replicas that the name servers have forgotten. It needs no controller, which few users may ask.
 func (s *Session) countReplicas(ctx context.Context, name string, settings map[string]string) {
-	all, _ := s.Brokers(ctx) // the name is from there
-	n := len(slices.DeleteFunc(slices.Clone(all), func(b Broker) bool { return b.Name != name }))
-	if total := totalReplicas(settings); n < total && s.seesAllOf(name) {
+	replicas, _ := s.brokersNamed(ctx, name) // the name is a broker's
+	if n, total := len(replicas), totalReplicas(settings); n < total && s.seesAllOf(name) {
 		s.warnf("%s has only %d of its %d replicas (totalReplicas) registered", name, n, total)
 	}
 }
