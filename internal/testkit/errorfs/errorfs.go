@@ -30,8 +30,7 @@ func (f *FS) do(op Op, call func() error) error {
 	if err == nil {
 		return call()
 	}
-	var partial *Partial
-	if errors.As(err, &partial) {
+	if partial, ok := errors.AsType[*Partial](err); ok {
 		if callErr := call(); callErr != nil {
 			return callErr
 		}
@@ -43,8 +42,7 @@ func (f *FS) do(op Op, call func() error) error {
 // doAlways makes a call whether it shall fail or not.
 func (f *FS) doAlways(op Op, call func() error) error {
 	err := f.injector.Inject(op)
-	var partial *Partial
-	if errors.As(err, &partial) {
+	if partial, ok := errors.AsType[*Partial](err); ok {
 		err = partial.Err
 	}
 	callErr := call()

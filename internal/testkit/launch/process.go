@@ -100,15 +100,13 @@ func (p *Process) Stop() error {
 	if err := p.Signal(syscall.SIGTERM); err != nil {
 		return err
 	}
-	late := time.NewTimer(p.StopTimeout)
-	defer late.Stop()
 	select {
 	case <-p.done:
 		if p.AnyExit {
 			return nil
 		}
 		return p.err
-	case <-late.C:
+	case <-time.After(p.StopTimeout):
 		return errors.Join(fmt.Errorf("process %d did not end on SIGTERM, see %s", p.Pid(), p.log), p.Kill())
 	}
 }

@@ -6,6 +6,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net"
+	"net/netip"
 )
 
 // command is a decoded frame.
@@ -86,8 +88,7 @@ func (c *command) decodeBinary() error {
 		return err
 	}
 	if len(remark) > 0 {
-		s := string(remark)
-		c.remark = &s
+		c.remark = new(string(remark))
 	}
 	block, _, err := lengthed(rest, 4)
 	if err != nil {
@@ -207,8 +208,9 @@ func host(b []byte, at int, v6 bool) (string, int) {
 	if v6 {
 		width = 16
 	}
+	ip, _ := netip.AddrFromSlice(b[at : at+width])
 	port := binary.BigEndian.Uint32(b[at+width:])
-	return fmt.Sprintf("%s:%d", ipText(b[at:at+width]), port), at + width + 4
+	return net.JoinHostPort(ip.String(), fmt.Sprint(port)), at + width + 4
 }
 
 // splitProperties decodes name 0x01 value 0x02 pairs in the order they stand.

@@ -111,25 +111,20 @@ func (r *recorder) serve(ctx context.Context, client net.Conn, rt route) {
 	base := Frame{Label: r.label(), Route: rt.name, Conn: r.conns}
 	r.mu.Unlock()
 	var both sync.WaitGroup
-	both.Add(2)
 	pump := func(from, to net.Conn, fromServer bool) {
-		defer both.Done()
 		line := base
 		line.FromServer = fromServer
 		r.pump(from, to, line)
 		from.Close()
 		to.Close()
 	}
-	go pump(client, server, false)
-	go pump(server, client, true)
+	both.Go(func() { pump(client, server, false) })
+	both.Go(func() { pump(server, client, true) })
 	both.Wait()
 }
 
 // label reads the name of the client that is running now.
 func (r *recorder) label() string {
-	if r.labelFile == "" {
-		return "unknown"
-	}
 	text, err := os.ReadFile(r.labelFile)
 	first, _, _ := strings.Cut(string(text), "\n")
 	if err != nil || first == "" {
@@ -185,12 +180,7 @@ func (r *recorder) cut(pending []byte, line Frame) ([]byte, bool) {
 }
 
 func (r *recorder) write(line Frame) {
-	text, err := json.Marshal(line)
-	if err != nil {
-		panic(err) // BUG: Frame holds nothing that cannot be marshalled
-	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.out.Write(text)
-	r.out.WriteByte('\n') // a failed write is sticky and comes back from flush
+	_ = json.NewEncoder(r.out).Encode(line) // a failed write is sticky and comes back from flush
 }

@@ -2,13 +2,13 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"compress/zlib"
 	"encoding/binary"
 	"encoding/hex"
 	"fmt"
 	"io"
 	"maps"
-	"net/netip"
 	"slices"
 	"strings"
 	"unicode"
@@ -21,17 +21,6 @@ const (
 	// maxInflated bounds what a compressed body may grow to while it is described.
 	maxInflated = 1 << 20
 )
-
-func ipText(b []byte) string {
-	a, ok := netip.AddrFromSlice(b)
-	if !ok {
-		return "?"
-	}
-	if a.Is6() {
-		return "[" + a.String() + "]"
-	}
-	return a.String()
-}
 
 // commandText describes a frame for people. reqCode is the request's code: a response carries only its own.
 func commandText(title string, frame []byte, cmd *command, reqCode int) string {
@@ -67,10 +56,7 @@ func codeName(cmd *command) string {
 	if cmd.isResponse() {
 		name = responseName
 	}
-	if n := name(cmd.code); n != "" {
-		return n
-	}
-	return "?"
+	return cmp.Or(name(cmd.code), "?")
 }
 
 func bodyText(cmd *command, reqCode int) string {

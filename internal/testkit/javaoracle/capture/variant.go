@@ -58,13 +58,11 @@ func variant(s sample) string {
 func responseVariant(s sample) string {
 	switch s.reqCode {
 	case 105:
-		if len(s.cmd.body) > 0 && bytes.Contains(s.cmd.body, []byte(`brokerAddrs":{0:`)) {
+		if bytes.Contains(s.cmd.body, []byte(`brokerAddrs":{0:`)) {
 			return "legacy-json"
 		}
 	case 322:
 		return "changed-" + s.cmd.ext["changed"]
-	case 307, 309:
-		return ""
 	}
 	return ""
 }
