@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"skylark/codec"
+	"skylark/internal/clock"
 	"skylark/internal/vfs"
 	"skylark/store"
 )
@@ -91,8 +92,6 @@ type harness struct {
 	fs   vfs.FS
 	open OpenFunc
 	o    store.Options
-
-	tornBytes int // what testTornRecord left of a record
 }
 
 func (h *harness) start() {
@@ -305,7 +304,7 @@ func testTransactions(h *harness) {
 // testTimes is the search by time (request 29) with runs of equal times.
 func testTimes(h *harness) {
 	h.stop()
-	clk := newManualClock()
+	clk := &manualClock{Clock: clock.System}
 	h.o.Clock = clk
 	h.start()
 	times := []int64{1000, 1000, 1000, 2000, 3000, 3000, 5000}
@@ -477,8 +476,8 @@ func (h *harness) expire(count int) {
 	}, waitLimit, waitTick)
 }
 
-func (h *harness) firstRecord() codec.Record {
-	b, err := h.ReadRecord(h.MinPhyOffset(), nil)
+func (h *harness) recordAt(p store.PhyOffset) codec.Record {
+	b, err := h.ReadRecord(p, nil)
 	require.NoError(h, err)
 	rec, err := codec.ParseRecord(b, true)
 	require.NoError(h, err)

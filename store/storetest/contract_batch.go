@@ -62,19 +62,6 @@ func (h *harness) messages(recs []codec.Record) (bodies []string, offsets []stor
 	return bodies, offsets
 }
 
-// parsed is the records of an answer, which counts messages.
-func (h *harness) parsed(res *store.GetResult) (recs []codec.Record) {
-	h.Helper()
-	b := res.Messages.AppendTo(nil)
-	res.Messages.Release()
-	for len(b) > 0 {
-		rec, err := codec.ParseRecord(b, true)
-		require.NoError(h, err)
-		recs, b = append(recs, rec), b[rec.TotalSize:]
-	}
-	return recs
-}
-
 const batchTopic = BatchTopicPrefix + "T"
 
 // putInner puts inner batches and single messages in turns: n of them, of 1 to 5 messages. It returns all bodies.
@@ -106,7 +93,7 @@ func requireInner(h *harness, queueID int32, from store.QueueOffset, want []stri
 	for q := from; q < h.MaxOffset(batchTopic, queueID); {
 		res := pull(h, batchTopic, queueID, q, 7, nil)
 		require.Equal(h, store.GetFound, res.Status)
-		recs := h.parsed(&res)
+		recs := parsed(h.T, &res)
 		bodies, offsets := h.messages(recs)
 		require.Len(h, bodies, res.Count)
 		require.True(h, len(recs) == 1 || res.Count <= 7)
@@ -124,7 +111,7 @@ func testInnerBatches(h *harness) {
 	f := func(q, next store.QueueOffset, maxMsgs int, status store.GetStatus, bodies ...string) {
 		h.Helper()
 		res := pull(h, batchTopic, 1, q, maxMsgs, nil)
-		got, _ := h.messages(h.parsed(&res))
+		got, _ := h.messages(parsed(h.T, &res))
 		require.Equal(h, status, res.Status)
 		require.Equal(h, next, res.NextOffset)
 		require.Equal(h, bodies, got)
@@ -177,13 +164,6 @@ func testInnerRefused(h *harness) {
 	require.EqualValues(h, 0, h.MaxOffset(batchTopic, 0))
 }
 
-// tagIs takes messages with one tag.
-type tagIs int64
-
-func (f tagIs) MatchQueueEntry(tagsCode int64) bool { return tagsCode == int64(f) }
-func (f tagIs) NeedsRecord() bool                   { return false }
-func (f tagIs) MatchRecord(rec *codec.Record) bool  { return true }
-
 // testInnerTags: a batch with a tag counts by that, one without by those of its messages.
 func testInnerTags(h *harness) {
 	mustPut(h.T, h, InnerBatch(batchTopic, 0, "A", []string{"1", "2"}, nil))
@@ -193,8 +173,8 @@ func testInnerTags(h *harness) {
 	settle(h.T, h)
 	f := func(tag string, want ...string) {
 		h.Helper()
-		res := pull(h, batchTopic, 0, 0, 32, tagIs(codec.TagsCode([]byte(tag))))
-		got, _ := h.messages(h.parsed(&res))
+		res := pull(h, batchTopic, 0, 0, 32, tagFilter{code: codec.TagsCode([]byte(tag))})
+		got, _ := h.messages(parsed(h.T, &res))
 		require.Equal(h, want, got)
 		require.EqualValues(h, 8, res.NextOffset)
 	}

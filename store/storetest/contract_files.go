@@ -22,8 +22,6 @@ type manualClock struct {
 	millis atomic.Int64
 }
 
-func newManualClock() *manualClock { return &manualClock{Clock: clock.System} }
-
 func (c *manualClock) set(millis int64) { c.millis.Store(millis) }
 func (c *manualClock) Millis() int64    { return c.millis.Load() }
 func (c *manualClock) Now() time.Time   { return time.UnixMilli(c.millis.Load()) }
@@ -41,17 +39,11 @@ func testRetention(h *harness) {
 	}
 	settle(h.T, h)
 	files := 0 // that hold nothing but records of the first topic
-	for ; ; files++ {
-		b, err := h.ReadRecord(store.PhyOffset(files)*LogFileBytes, nil)
-		require.NoError(h, err)
-		rec, err := codec.ParseRecord(b, true)
-		require.NoError(h, err)
-		if string(rec.Topic) != "A" {
-			break
-		}
+	for string(h.recordAt(store.PhyOffset(files)*LogFileBytes).Topic) == "A" {
+		files++
 	}
 	h.expire(files)
-	firstB := int(h.firstRecord().QueueOffset)
+	firstB := int(h.recordAt(h.MinPhyOffset()).QueueOffset)
 	check := func() {
 		h.Helper()
 		for queueID := range int32(queues) {
@@ -181,9 +173,10 @@ func (h *harness) tornRecord(name string, tear func(rec []byte)) {
 	size := int(last.EndOffset - last.PhyOffset)
 	h.stop()
 	file, pos := h.logFiles()[last.PhyOffset/LogFileBytes], int64(last.PhyOffset%LogFileBytes)
+	var left int // bytes of the torn record
 	h.edit(file, pos, size, func(rec []byte) {
 		tear(rec)
-		h.tornBytes = len(strings.TrimRight(string(rec), "\x00"))
+		left = len(strings.TrimRight(string(rec), "\x00"))
 	})
 	// As in a store of Java's, nothing says that the record was flushed.
 	require.NoError(h, h.fs.Remove(path.Join(h.o.RootDir, "logCheckpoint")))
@@ -206,7 +199,7 @@ func (h *harness) tornRecord(name string, tear func(rec []byte)) {
 	h.start()
 	require.Equal(h, last.PhyOffset, h.MaxPhyOffset(), name)
 	check(25, 25, 25, 24)
-	if left := h.tornBytes; left > 0 {
+	if left > 0 {
 		require.Equal(h, []string{fmt.Sprintf("%s %d %d", path.Base(file), pos, left)}, cuts, name)
 	}
 	for i := count - 1; i < count+9; i++ { // the place of the lost one is taken first
@@ -373,7 +366,7 @@ func (h *harness) readTree(dir string) map[string]string {
 func (h *harness) below(files map[string]string, dir string) map[string]string {
 	below := map[string]string{}
 	for name, data := range files {
-		if len(name) > len(dir) && name[:len(dir)+1] == dir+"/" {
+		if strings.HasPrefix(name, dir+"/") {
 			below[name] = data
 		}
 	}

@@ -43,7 +43,7 @@ func requireLight(h *harness, name string, from int, want ...string) {
 	for q := store.QueueOffset(from); q < h.MaxOffset(name, 0); {
 		res := pull(h, name, 0, q, 5, nil)
 		require.Equal(h, store.GetFound, res.Status)
-		for i, rec := range h.parsed(&res) {
+		for i, rec := range parsed(h.T, &res) {
 			require.Equal(h, fmt.Sprint(int(q)+i), lightOffsets(&rec)[name])
 			got = append(got, string(rec.Body))
 		}
@@ -167,10 +167,7 @@ func testLightOff(h *harness) {
 		h.start()
 		r := mustPut(h.T, h, LightMessage("T", 0, "m", "%LMQ%x"))
 		settle(h.T, h)
-		b, err := h.ReadRecord(r.PhyOffset, nil)
-		require.NoError(h, err)
-		rec, err := codec.ParseRecord(b, true)
-		require.NoError(h, err)
+		rec := h.recordAt(r.PhyOffset)
 		require.Equal(h, numbered, len(lightOffsets(&rec)) > 0)
 		require.EqualValues(h, 0, h.MaxOffset("%LMQ%x", 0))
 	}

@@ -40,7 +40,7 @@ type CrashOptions struct {
 //   - new messages continue the numbering.
 func Crash(t *testing.T, o CrashOptions, open OpenFunc) {
 	c := &crashTest{T: t, rng: rand.New(rand.NewPCG(o.Seed, 1)), open: open, o: TinyOptions("/store"), sync: o.Flush ==
-		store.SyncFlush, queues: map[queueID]*queueModel{}, deletedAt: map[string]store.PhyOffset{}}
+		store.SyncFlush, queues: map[queueID][]messageModel{}, deletedAt: map[string]store.PhyOffset{}}
 	c.o.FlushDiskType = o.Flush
 	if o.Seed%7%3 == 1 { // most stores have no copies; the 7 spreads them over the modes
 		c.copiedTo = map[string]store.QueueOffset{}
@@ -50,9 +50,9 @@ func Crash(t *testing.T, o CrashOptions, open OpenFunc) {
 	}
 	c.fs, c.recovered = vfs.NewMem(), math.MaxInt64
 	c.s = c.start(c.fs)
-	for c.op = range o.Ops {
+	for op := range o.Ops {
 		what := c.step()
-		c.what = fmt.Sprintf("seed %d, operation %d: %s", o.Seed, c.op, what)
+		c.what = fmt.Sprintf("seed %d, operation %d: %s", o.Seed, op, what)
 		if c.rng.IntN(2) == 0 {
 			settle(t, c.s)
 		}
@@ -70,9 +70,6 @@ type queueID struct {
 	id    int32
 }
 
-// queueModel is what was acknowledged of a queue since its topic was made.
-type queueModel struct{ messages []messageModel }
-
 type messageModel struct {
 	phyOffset store.PhyOffset
 	body      string
@@ -87,12 +84,11 @@ type crashTest struct {
 	sync bool
 	fs   *vfs.MemFS
 	s    Store
-	op   int
 	what string          // for messages
 	seq  int             // of messages
 	end  store.PhyOffset // of the last message put; readers may not see it yet
 
-	queues    map[queueID]*queueModel
+	queues    map[queueID][]messageModel // what was acknowledged of each queue since its topic was made
 	deletedAt map[string]store.PhyOffset // where the log ended when a topic was deleted last
 	copiedTo  map[string]store.QueueOffset
 	recovered store.PhyOffset // where the log ended after the crash, a large number without
@@ -182,15 +178,14 @@ func (c *crashTest) stored(m *codec.Message, r *store.PutResult) {
 		return
 	}
 	for _, name := range strings.Split(string(names), ",") {
-		c.stow(queueID{name, 0}, m, r.PhyOffset, len(c.queue(name, 0).messages), 1)
+		c.stow(queueID{name, 0}, m, r.PhyOffset, len(c.queues[queueID{name, 0}]), 1)
 	}
 }
 
 func (c *crashTest) stow(k queueID, m *codec.Message, p store.PhyOffset, base, count int) {
-	q := c.queue(k.topic, k.id)
-	require.Equal(c, len(q.messages), base, "%s: %v", c.what, k)
+	require.Equal(c, len(c.queues[k]), base, "%s: %v", c.what, k)
 	for range count {
-		q.messages = append(q.messages, messageModel{p, string(m.Body), base})
+		c.queues[k] = append(c.queues[k], messageModel{p, string(m.Body), base})
 	}
 }
 
@@ -206,14 +201,6 @@ func (c *crashTest) putInner(id int32, count int) {
 	m.Properties = codec.AppendProperty(m.Properties, codec.PropInnerNum, fmt.Sprint(count))
 	r := mustPut(c.T, c.s, m)
 	c.stored(m, &r)
-}
-
-func (c *crashTest) queue(topic string, id int32) *queueModel {
-	k := queueID{topic, id}
-	if c.queues[k] == nil {
-		c.queues[k] = &queueModel{}
-	}
-	return c.queues[k]
 }
 
 func (c *crashTest) put(topic string, id int32, bodyBytes int) {
@@ -248,10 +235,10 @@ func (c *crashTest) putBatch(topic string, id int32, count int) {
 	r := c.s.PutBatch(&codec.Message{Topic: topic, QueueID: id, Body: body, WaitStoreMsgOK: true})
 	require.Equal(c, store.PutOK, r.Status, "%s: %v", c.what, r.Err)
 	c.end = r.EndOffset
-	q := c.queue(topic, id)
-	require.EqualValues(c, len(q.messages), r.QueueOffset, c.what)
+	k := queueID{topic, id}
+	require.EqualValues(c, len(c.queues[k]), r.QueueOffset, c.what)
 	for i := range bodies {
-		q.messages = append(q.messages, messageModel{r.PhyOffsets[i], bodies[i], int(r.QueueOffset) + i})
+		c.queues[k] = append(c.queues[k], messageModel{r.PhyOffsets[i], bodies[i], int(r.QueueOffset) + i})
 	}
 }
 
@@ -261,7 +248,7 @@ func (c *crashTest) deleteTopic(topic string) string {
 	if had {
 		c.deletedAt[topic] = c.end
 	}
-	maps.DeleteFunc(c.queues, func(k queueID, _ *queueModel) bool { return k.topic == topic })
+	maps.DeleteFunc(c.queues, func(k queueID, _ []messageModel) bool { return k.topic == topic })
 	return "delete topic " + topic
 }
 
@@ -434,10 +421,10 @@ func (c *crashTest) checkQueue(s Store, k queueID, first store.QueueOffset, want
 // checkAcknowledged looks for everything that was promised.
 func (c *crashTest) checkAcknowledged(s Store) {
 	c.Helper()
-	for k, q := range c.queues {
-		count, end := store.QueueOffset(len(q.messages)), s.MaxOffset(k.topic, k.id)
+	for k, messages := range c.queues {
+		count, end := store.QueueOffset(len(messages)), s.MaxOffset(k.topic, k.id)
 		require.True(c, end == count || c.grown && end == count+1, "%s: max of %v is %d, not %d", c.what, k, end, count)
-		for i, m := range q.messages {
+		for i, m := range messages {
 			if m.phyOffset < s.MinPhyOffset() {
 				continue
 			}

@@ -156,16 +156,22 @@ func pull(s Store, topic string, queueID int32, q store.QueueOffset, maxMsgs int
 // records parses the messages of an answer and releases them; bodies and properties are copies.
 func records(t *testing.T, res *store.GetResult) []codec.Record {
 	t.Helper()
+	recs := parsed(t, res)
+	require.Len(t, recs, res.Count)
+	return recs
+}
+
+// parsed is records for results that may have inner batches, which count as several messages.
+func parsed(t *testing.T, res *store.GetResult) (recs []codec.Record) {
+	t.Helper()
 	b := res.Messages.AppendTo(nil)
 	res.Messages.Release()
-	var recs []codec.Record
 	for len(b) > 0 {
 		rec, err := codec.ParseRecord(b, true)
 		require.NoError(t, err)
 		recs = append(recs, rec)
 		b = b[rec.TotalSize:]
 	}
-	require.Len(t, recs, res.Count)
 	return recs
 }
 

@@ -33,7 +33,6 @@ type unitFilter struct {
 	t     *testing.T
 	what  string
 	asked bool // of a unit, not yet of its record
-	time  int64
 	bits  []byte
 	units int
 }
@@ -41,8 +40,8 @@ type unitFilter struct {
 func (f *unitFilter) MatchQueueEntry(int64) bool { return true }
 func (f *unitFilter) NeedsRecord() bool          { return true }
 
-func (f *unitFilter) MatchUnit(storeTimestamp int64, bitMap []byte) bool {
-	f.asked, f.time, f.bits = true, storeTimestamp, bytes.Clone(bitMap)
+func (f *unitFilter) MatchUnit(_ int64, bitMap []byte) bool {
+	f.asked, f.bits = true, bytes.Clone(bitMap)
 	f.units++
 	return true
 }
