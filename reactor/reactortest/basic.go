@@ -129,11 +129,7 @@ func testSentIsTold(t *testing.T, h Harness) {
 		c.write(appendFrame(nil, "told", []byte{byte(i)}))
 		header, _ := c.receive()
 		require.Equal(t, "told", header)
-		select {
-		case <-r.server.told:
-		case <-time.After(patience):
-			require.Fail(t, "nobody tells that the answer is sent")
-		}
+		receive(t, r.server.told, "word that the answer is sent")
 	}
 }
 
@@ -171,8 +167,7 @@ func testAddresses(t *testing.T, h Harness) {
 	var last uint64
 	for range 3 {
 		c := r.dial()
-		c.call("echo", nil)
-		sc := receive(t, r.server.opens, "OnOpen")
+		sc := r.opened(c)
 		require.Equal(t, c.nc.LocalAddr().String(), sc.RemoteAddr().String())
 		require.Equal(t, r.engine.Addrs()[0], sc.LocalAddr())
 		require.True(t, sc.RemoteAddr().Addr().Is4())
@@ -186,8 +181,7 @@ func testAddresses(t *testing.T, h Harness) {
 func testContext(t *testing.T, h Harness) {
 	r := start(t, h, reactor.Options{})
 	c := r.dial()
-	c.call("echo", nil)
-	sc := receive(t, r.server.opens, "OnOpen")
+	sc := r.opened(c)
 	require.IsType(t, &state{}, sc.Context())
 	sc.SetContext(sc.Context()) // from elsewhere, while it may be read
 	c.call("echo", nil)
@@ -221,8 +215,7 @@ func testLastWords(t *testing.T, h Harness) {
 func testCloseFromElsewhere(t *testing.T, h Harness) {
 	r := start(t, h, reactor.Options{})
 	c := r.dial()
-	c.call("echo", nil)
-	sc := receive(t, r.server.opens, "OnOpen")
+	sc := r.opened(c)
 	var wg sync.WaitGroup
 	sc.Close(errAsked)
 	for range 8 {

@@ -16,10 +16,7 @@ import (
 
 // appendFrame appends a frame of the JSON type; the header need not be JSON, an engine does not look into it.
 func appendFrame(dst []byte, header string, body []byte) []byte {
-	dst = binary.BigEndian.AppendUint32(dst, uint32(4+len(header)+len(body)))
-	dst = binary.BigEndian.AppendUint32(dst, uint32(len(header)))
-	dst = append(dst, header...)
-	return append(dst, body...)
+	return append(appendHead(dst, header, len(body)), body...)
 }
 
 // client is a peer.

@@ -189,20 +189,20 @@ func testConnectCycles(t *testing.T, h Harness) {
 		cycle(i)
 	}
 	eventually(t, gone, "all are gone")
-	fds, goroutines := openDescriptors(t), runtime.NumGoroutine()
+	fds, goroutines := openDescriptors(), runtime.NumGoroutine()
 	began := time.Now()
 	for i := range n {
 		cycle(i)
 	}
 	eventually(t, gone, "all are gone")
 	t.Logf("%d cycles in %v", n, time.Since(began))
-	eventually(t, func() bool { return openDescriptors(t) <= fds }, "no descriptor is left")
+	eventually(t, func() bool { return openDescriptors() <= fds }, "no descriptor is left")
 	eventually(t, func() bool { return runtime.NumGoroutine() <= goroutines+2 }, "no goroutine is left")
 	require.Zero(t, r.server.files.open.Load())
 }
 
 // openDescriptors counts those of the process, 0 where it cannot be told.
-func openDescriptors(t *testing.T) int {
+func openDescriptors() int {
 	names, err := os.ReadDir("/proc/self/fd")
 	if err != nil {
 		return 0
@@ -221,8 +221,8 @@ func testIdleCPU(t *testing.T, h Harness) {
 	before, switches := cpuTime(), voluntarySwitches(t)
 	const span = time.Second
 	select {
-	case c := <-r.server.closes:
-		require.FailNow(t, "a connection ended", "%v", c.reason)
+	case reason := <-r.server.closes:
+		require.FailNow(t, "a connection ended", "%v", reason)
 	case <-time.After(span):
 	}
 	used := cpuTime() - before

@@ -175,7 +175,7 @@ func dialEngine(h Harness, e reactor.Engine) (net.Conn, error) {
 // closed waits for the next OnClose and returns its reason.
 func (r *rig) closed() error {
 	r.t.Helper()
-	return receive(r.t, r.server.closes, "OnClose").reason
+	return receive(r.t, r.server.closes, "OnClose")
 }
 
 // receive waits for a value with patience.

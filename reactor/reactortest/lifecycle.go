@@ -30,8 +30,7 @@ func testStop(t *testing.T, h Harness) {
 		c.call("echo", nil)
 	}
 	slow := r.dial().slow()
-	sc := r.opened(slow)
-	_ = sc
+	r.opened(slow)
 	slow.send("mapped 10 300000", nil)
 	mute := r.dial()
 	eventually(t, func() bool { return r.engine.Connections() == n+2 }, "all are in")

@@ -1,6 +1,7 @@
 package reactortest
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"strings"
@@ -11,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"skylark/codec"
+	"skylark/internal/atomicmax"
 	"skylark/reactor"
 	"skylark/zerocopy"
 )
@@ -19,11 +21,6 @@ var (
 	errRefused = errors.New("reactortest: refused")
 	errAsked   = errors.New("reactortest: the client asked for it")
 )
-
-// closing is one call of OnClose.
-type closing struct {
-	reason error
-}
 
 // state is what the suite's handler knows of a connection: its Context.
 type state struct {
@@ -41,14 +38,13 @@ type state struct {
 //	outbox          the same frame, from another goroutine, with its body mapped
 //	told            the same frame, and told tells that it is sent
 //	quiet           nothing
-//	decode          nothing, unless the body is no header: then the connection is closed with the error
 //	last            the same frame, and the connection is closed
 //	close           the connection is closed
 //	panic           a panic, with bytes and references in the outbox
 //	block           waits until the test lets go
 type server struct {
 	opens  chan reactor.Conn
-	closes chan closing
+	closes chan error // the reason of each OnClose
 	refuse atomic.Bool
 	panics atomic.Bool // in OnOpen and OnClose
 	gate   chan struct{}
@@ -66,7 +62,7 @@ type server struct {
 
 func newServer() *server {
 	return &server{
-		opens: make(chan reactor.Conn, 1<<16), closes: make(chan closing, 1<<16),
+		opens: make(chan reactor.Conn, 1<<16), closes: make(chan error, 1<<16),
 		gate: make(chan struct{}), told: make(tellSent, 1),
 	}
 }
@@ -118,7 +114,7 @@ func (s *server) OnClose(c reactor.Conn, reason error) {
 	if !errors.Is(err, reactor.ErrClosed) && !errors.Is(err, reactor.ErrSlowReader) {
 		s.fault("Send in OnClose: %v", err)
 	}
-	s.closes <- closing{reason}
+	s.closes <- reason
 	st.inside.Add(-1)
 	if s.panics.Load() {
 		panic("asked for in OnClose")
@@ -140,9 +136,7 @@ func (s *server) OnFrames(c reactor.Conn, frames []codec.Frame, out *reactor.Out
 	s.calls.Add(1)
 	s.frames.Add(int64(len(frames)))
 	st.frames.Add(int64(len(frames)))
-	for n := int64(len(frames)); n > s.maxBatch.Load(); {
-		s.maxBatch.Store(n)
-	}
+	atomicmax.Raise(&s.maxBatch, int64(len(frames)))
 	for _, f := range frames {
 		s.obey(c, f, out)
 	}
@@ -165,11 +159,6 @@ func (s *server) obey(c reactor.Conn, f codec.Frame, out *reactor.Outbox) {
 	case "later", "outbox":
 		s.later(c, verb, strings.Clone(string(f.Header)), append([]byte(nil), f.Body...))
 	case "quiet":
-	case "decode":
-		var cmd codec.Command
-		if err := cmd.Decode(codec.Frame{Type: f.Type, Header: f.Body}); err != nil {
-			c.Close(err)
-		}
 	case "last":
 		out.SetBuffer(appendFrame(out.Buffer(), string(f.Header), f.Body))
 		c.Close(errAsked)
@@ -218,11 +207,9 @@ func (s *server) later(c reactor.Conn, verb, header string, body []byte) {
 
 // appendHead is appendFrame for a body that comes from elsewhere.
 func appendHead(dst []byte, header string, bodyLen int) []byte {
-	at := len(dst)
-	dst = appendFrame(dst, header, nil)
-	n := 4 + len(header) + bodyLen
-	dst[at], dst[at+1], dst[at+2], dst[at+3] = byte(n>>24), byte(n>>16), byte(n>>8), byte(n)
-	return dst
+	dst = binary.BigEndian.AppendUint32(dst, uint32(4+len(header)+bodyLen))
+	dst = binary.BigEndian.AppendUint32(dst, uint32(len(header)))
+	return append(dst, header...)
 }
 
 // pattern is n bytes of an endless pattern, from position at.

@@ -2,12 +2,7 @@ package reactortest
 
 import (
 	"bytes"
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/tls"
-	"crypto/x509"
-	"math/big"
 	"net"
 	"sync/atomic"
 	"testing"
@@ -17,17 +12,13 @@ import (
 
 	"skylark/internal/budget"
 	"skylark/internal/testkit/short"
+	"skylark/internal/testkit/testcert"
 	"skylark/reactor"
 )
 
 // serverTLS is a TLS hook with a fresh certificate.
 func serverTLS(t *testing.T) func(net.Conn) net.Conn {
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	require.NoError(t, err)
-	tmpl := &x509.Certificate{SerialNumber: big.NewInt(1), NotAfter: time.Now().Add(time.Hour)}
-	cert, err := x509.CreateCertificate(rand.Reader, tmpl, tmpl, &key.PublicKey, key)
-	require.NoError(t, err)
-	cfg := &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{cert}, PrivateKey: key}}}
+	cfg := &tls.Config{Certificates: []tls.Certificate{testcert.NewAuthority(t).Pair}}
 	return func(nc net.Conn) net.Conn { return tls.Server(nc, cfg) }
 }
 
@@ -43,8 +34,7 @@ func (r *rig) dialTLS() (*client, *tls.Conn) {
 func testTLS(t *testing.T, h Harness) {
 	r := start(t, h, smallSockets(reactor.Options{TLS: serverTLS(t), HighWatermarkBytes: 64 << 20}))
 	plain := r.dial()
-	plain.call("echo", nil)
-	receive(t, r.server.opens, "OnOpen")
+	r.opened(plain)
 	c, tc := r.dialTLS()
 	sc := r.opened(c)
 	require.Equal(t, tc.LocalAddr().String(), sc.RemoteAddr().String())
