@@ -90,7 +90,7 @@ func (svc *Service) askLiteStart(q Question) (asking bool) {
 	from, group, topic, id := q.Conn, q.Group, q.Topic, q.QueueID
 	st, now := SessionOf(from).starts(), svc.o.Clock.Millis()
 	st.mu.Lock()
-	st.mayBroadcast = true
+	st.mayGrow = true
 	p, e := putBounded(st, st.positions, groupQueue{group, topic, id}), st.endsOf(topic, id)
 	unplaced := e.askedAfter(max(p.served, p.forwarded))
 	p.firstPullAt = cmp.Or(p.firstPullAt, now)

@@ -96,7 +96,7 @@ func changeStarts(c reactor.Conn, change func(*Starts)) {
 func NoteEnd(c reactor.Conn, topic string, id int32, end codec.QueueOffset) {
 	changeStarts(c, func(st *Starts) {
 		st.queries++
-		e := putBounded(st, st.ends, groupQueue{"", topic, id})
+		e := st.putEnds(topic, id)
 		if e.serial, e.sought, e.seeking, e.remote = st.queries, e.seeking, false, end < 0; end >= 0 {
 			e.first, e.previous, e.last = min(cmp.Or(e.first, end), end), e.last, end
 		}
@@ -105,12 +105,15 @@ func NoteEnd(c reactor.Conn, topic string, id int32, end codec.QueueOffset) {
 
 // NoteFirstOffset records that a client has asked for the first offset of a queue.
 func NoteFirstOffset(c reactor.Conn, topic string, id int32) {
-	changeStarts(c, func(st *Starts) { putBounded(st, st.ends, groupQueue{"", topic, id}).seeking = true })
+	changeStarts(c, func(st *Starts) { st.putEnds(topic, id).seeking = true })
 }
 
 // NoteNoOffset records that a client was told that its group has no offset in a queue.
 func NoteNoOffset(c reactor.Conn, group, topic string, id int32) {
-	changeStarts(c, func(st *Starts) { putBounded(st, st.positions, groupQueue{group, topic, id}).noOffset = true })
+	changeStarts(c, func(st *Starts) {
+		st.mayGrow = true
+		putBounded(st, st.positions, groupQueue{group, topic, id}).noOffset = true
+	})
 }
 
 // BeginsGroup reports, once, that a pull is at the queue's end because its clustering group has no offset.
@@ -142,7 +145,7 @@ type LitePull struct {
 func (st *Starts) Unplaced(group, topic string, id int32, at codec.QueueOffset, now int64) (_ LitePull, ok bool) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	st.mayBroadcast = true
+	st.mayGrow = true
 	p, e := putBounded(st, st.positions, groupQueue{group, topic, id}), st.endsOf(topic, id)
 	atEnd := at == e.last || at == e.previous || !p.hasNext && e.include(at) || e.remote && e.serial > p.forwarded
 	if !e.askedAfter(p.served) || !atEnd {

@@ -7,7 +7,7 @@ import (
 	"skylark/internal/budget"
 )
 
-// A broadcaster could skip messages in a queue that its Starts have no room for. Their tables therefore grow with its
+// A new consumer could skip messages in a queue that its Starts have no room for. Their tables therefore grow with its
 // queues, and count towards the connection's memory like the long polls of those queues.
 
 const (
@@ -23,7 +23,7 @@ const (
 func (st *Starts) makeRoom(entries int, key groupQueue) bool {
 	if entries < baseQueues+st.extraQueues {
 		return true
-	} else if !st.mayBroadcast || st.conn == nil || entries >= maxQueues {
+	} else if !st.mayGrow || st.conn == nil || entries >= maxQueues {
 		return false
 	}
 	if st.extraQueues++; !budget.Of(st.conn).Park(queueBytes + 2*(len(key.group)+len(key.topic))) {
@@ -42,12 +42,26 @@ func putBounded[V any](st *Starts, table map[groupQueue]*V, key groupQueue) *V {
 		return v
 	}
 	if !st.makeRoom(len(table), key) {
-		st.evicted = st.evicted || key.group == ""
 		evictOne(table)
 	}
 	key.group, key.topic = strings.Clone(key.group), strings.Clone(key.topic)
 	table[key] = v
 	return v
+}
+
+// putEnds is putBounded for ends. It forgets a plain query rather than a seek, since endsOf can stand in for that.
+func (st *Starts) putEnds(topic string, id int32) *askedEnds {
+	key := groupQueue{"", topic, id}
+	if st.ends[key] == nil && !st.makeRoom(len(st.ends), key) {
+		for other, e := range st.ends {
+			if !e.sought && !e.seeking {
+				st.evicted = true
+				delete(st.ends, other)
+				break
+			}
+		}
+	}
+	return putBounded(st, st.ends, key)
 }
 
 func evictOne[K comparable, V any](table map[K]V) {

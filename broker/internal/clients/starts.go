@@ -24,10 +24,10 @@ type Starts struct {
 	forwarded  *Starts // see RelayedStarts
 	forgetful  bool    // begun has been cleared
 
-	conn         reactor.Conn // nil in RelayedStarts
-	mayBroadcast bool
-	extraQueues  int  // beyond baseQueues
-	evicted      bool // putBounded has forgotten one of ends
+	conn        reactor.Conn // nil in RelayedStarts
+	mayGrow     bool         // it may broadcast or begin a clustering group
+	extraQueues int          // beyond baseQueues
+	evicted     bool         // putEnds has forgotten a query
 }
 
 // subscribed is the first heartbeat of a broadcasting consumer. It will begin later queues at their ends.
@@ -76,7 +76,7 @@ func (s *Session) broadcasts(group string) bool {
 }
 
 // ExpectBroadcast prepares for the first pulls of a broadcasting consumer.
-func ExpectBroadcast(c reactor.Conn) { changeStarts(c, func(st *Starts) { st.mayBroadcast = true }) }
+func ExpectBroadcast(c reactor.Conn) { changeStarts(c, func(st *Starts) { st.mayGrow = true }) }
 
 // FirstPull describes a broadcasting consumer's first pull of a queue on a connection.
 type FirstPull struct {
@@ -100,7 +100,7 @@ func (st *Starts) First(group, topic string, id int32, at codec.QueueOffset, now
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	queue := groupQueue{group, topic, id}
-	if st.mayBroadcast = true; st.begun[queue] || !st.makeRoom(len(st.begun), queue) {
+	if st.mayGrow = true; st.begun[queue] || !st.makeRoom(len(st.begun), queue) {
 		return FirstPull{}, false
 	}
 	ends, s := st.endsOf(topic, id), st.broadcasts[groupTopic{group, topic}]
@@ -116,7 +116,7 @@ func (st *Starts) First(group, topic string, id int32, at codec.QueueOffset, now
 // NoteUnchecked records a pull of a group that has sent no heartbeat, in case it is the first one of a new broadcaster.
 func NoteUnchecked(c reactor.Conn, group, topic string, id int32, at codec.QueueOffset, now int64) {
 	changeStarts(c, func(st *Starts) {
-		st.mayBroadcast = true
+		st.mayGrow = true
 		p := putBounded(st, st.positions, groupQueue{group, topic, id})
 		if p.firstPullAt == 0 {
 			p.firstPullAt, p.unchecked = now, at
