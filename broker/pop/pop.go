@@ -229,9 +229,9 @@ func (s *Service) popQueue(resp *Response, set *Settings, topic string, queueID 
 	at := s.position(q, req, set)
 	end := s.o.Store.MaxOffset(topic, queueID)
 	keyed, err := s.checkKeyed(resp.table, q, resp.byKey)
-	if err != nil || !keyed && set.InflightThreshold > 0 && resp.table.invisible(q.queueKey) > set.InflightThreshold {
+	if err != nil || !keyed && resp.table.atLimit(q, set) {
 		resp.Rest, resp.err = resp.Rest+int64(max(end-at, 0)), cmp.Or(err, resp.err)
-		q.throttled = end > at
+		q.throttled = err == nil && end > at
 		s.activate(q)
 		return
 	}
@@ -243,9 +243,9 @@ func (s *Service) popQueue(resp *Response, set *Settings, topic string, queueID 
 		s.popKeyed(resp, set, q, s.committed(q.queueKey))
 		return
 	}
-	if done := resp.full || resp.room() <= 0; done || len(q.wait) >= set.OffsetQueueMax {
+	if resp.full || resp.room() <= 0 {
 		resp.Rest += int64(max(end-at, 0))
-		resp.More = resp.More || done && end > at
+		resp.More = resp.More || end > at
 		return
 	}
 	s.read(resp, set, q, at)

@@ -26,7 +26,7 @@ type queue struct {
 	wait  []waiting         // pops whose offset is not committed yet, oldest first
 	used  atomic.Int64      // ms
 	woken atomic.Int64      // Service.wakeUps at its last one
-	// throttled means that a pop has stopped at Settings.InflightThreshold. It looks again after a tick.
+	// throttled means that a pop has left messages because of atLimit.
 	throttled bool
 	// unordered means that no acks of orderly pops lie ahead, which spares other pops the order table.
 	unordered bool
@@ -35,6 +35,11 @@ type queue struct {
 	noted   codec.QueueOffset
 	// ackedAhead means that the log or the order file may show acks beyond the offset.
 	ackedAhead bool
+}
+
+// atLimit reports whether a queue has too many open pops for another. Called with q.mu.
+func (t *table) atLimit(q *queue, set *Settings) bool {
+	return len(q.wait) >= set.OffsetQueueMax || set.InflightThreshold > 0 && t.invisible(q.queueKey) > set.InflightThreshold
 }
 
 // invisible counts the open messages of a queue's unordered pops.
@@ -201,7 +206,7 @@ func (s *Service) Forget(match func(topic, group string) bool) {
 // queueIdle is how long the state of a queue without anything in it is kept.
 const queueIdle = 10 * time.Minute
 
-// advanceAll commits what is safe in all queues.
+// advanceAll commits what is safe in all queues, and wakes the pops of those that are below their limits again.
 func (s *Service) advanceAll() {
 	s.mu.Lock()
 	list := slices.Collect(maps.Keys(s.active))
@@ -209,14 +214,14 @@ func (s *Service) advanceAll() {
 	for _, q := range list {
 		q.mu.Lock()
 		s.advance(q)
-		if s.noteProgress(q); len(q.wait) == 0 {
+		freed := q.throttled && !s.table.Load().atLimit(q, new(s.o.Settings()))
+		q.throttled = q.throttled && !freed
+		if s.noteProgress(q); len(q.wait) == 0 && !q.throttled {
 			s.mu.Lock()
 			delete(s.active, q)
 			s.mu.Unlock()
 		}
-		throttled := q.throttled
-		q.throttled = false
-		if q.mu.Unlock(); throttled {
+		if q.mu.Unlock(); freed {
 			s.wakeQueue(q.queueKey)
 		}
 	}

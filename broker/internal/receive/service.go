@@ -276,7 +276,7 @@ func (svc *Service) Arrived(a *store.Arrival) {
 		force := a.TagsUnknown || int64(a.QueueOffset)%max(svc.o.Config.Broker().PopLongPollingForceNotifyInterval, 1) == 0
 		polls.Arrived(a.Topic, a.QueueID, force, a.TagsCode, a.Properties)
 	}
-	svc.watchers.Arrived(a.Topic, a.QueueID, true, a.TagsCode, a.Properties)
+	svc.watchers.Arrived(a.Topic, a.QueueID, a.TagsUnknown, a.TagsCode, a.Properties)
 }
 
 // Drop removes the long polls of a connection.

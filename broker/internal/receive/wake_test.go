@@ -12,6 +12,7 @@ import (
 	"skylark/broker/pop"
 	"skylark/codec"
 	"skylark/reactor"
+	"skylark/store/storetest"
 )
 
 // parkingConn calls a function between a pop that found nothing and its parking, which asks for the connection's id.
@@ -94,14 +95,51 @@ func TestPollSeesAResetWhileItParks(t *testing.T) {
 	})
 }
 
-func TestAcksWakeAPollAtTheInflightThreshold(t *testing.T) {
-	runPoller(t, "enablePopMessageThreshold=true\npopInflightMessageThreshold=1\n", false, func(p *poller, e *servicetest.Env) {
-		p.poll(e.Connect())
-		elapse(time.Second)
-		p.expect()
-		p.ackFirstPop()
-		elapse(200 * time.Millisecond)
-		p.expect("c")
+func TestAcksWakeAPollAtALimitOfOpenPops(t *testing.T) {
+	for _, conf := range []string{"enablePopMessageThreshold=true\npopInflightMessageThreshold=1\n",
+		"enablePopBufferMerge=true\npopCkOffsetMaxQueueSize=1\n"} {
+		runPoller(t, conf, false, func(p *poller, e *servicetest.Env) {
+			parked := 0
+			p.poll(&parkingConn{e.Connect(), func() { parked++ }})
+			elapse(time.Second)
+			p.expect()
+			require.Equal(p.t, 1, parked, "nothing wakes it at the limit")
+			p.ackFirstPop()
+			elapse(200 * time.Millisecond)
+			p.expect("c")
+		})
+	}
+}
+
+// watch adds tag to what has come once there is a message for it.
+func (p *poller) watch(c reactor.Conn, tag string) {
+	h := codec.NotificationRequestHeader{ConsumerGroup: "g", Topic: "T", QueueID: -1, PollTime: 20_000,
+		Order: p.ordered, Exp: tag}
+	require.NoError(p.t, p.Watch(&h, c, nil, func(has, _ bool) {
+		if has {
+			p.got = append(p.got, tag)
+		}
+	}))
+	elapse(time.Second)
+	p.expect()
+}
+
+func TestMessageWakesTheWatchWithItsTag(t *testing.T) {
+	runPoller(t, "useMessageFilterForNotification=true\n", false, func(p *poller, e *servicetest.Env) {
+		p.watch(e.Connect(), "old")
+		p.watch(e.Connect(), "new")
+		e.Store.Append(storetest.Message("T", 0, "d", "new", ""))
+		require.Equal(p.t, 4, e.Count("T", 0))
+		p.expect("new")
+	})
+}
+
+func TestResetWakesAnOrderedWatch(t *testing.T) {
+	runPoller(t, "", true, func(p *poller, e *servicetest.Env) {
+		p.watch(e.Connect(), "*")
+		require.NoError(p.t, e.Offsets.AssignReset("T", "g", 0, 0))
+		p.engine.Moved("T", "g", 0, 0)
+		p.expect("*")
 	})
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"net/netip"
 
+	"skylark/broker/conn"
 	"skylark/broker/internal/consume"
 	"skylark/broker/internal/refusal"
 	"skylark/broker/pop"
@@ -57,6 +58,9 @@ func (svc *Service) Watch(h *codec.NotificationRequestHeader, c reactor.Conn, ca
 	}
 	w := &pop.Waiter{Topic: h.Topic, Group: h.ConsumerGroup, QueueID: queueID, Deadline: deadline, Conn: c.ID(),
 		Owner: caller}
+	if sub, ok := req.Filter.(*conn.Subscription); ok {
+		w.Interested = sub.Interested
+	}
 	account, size := budget.Of(c), consume.ParkedBytes(len(h.AttemptID)+len(h.ClientID), len(h.Exp))
 	park := func() {
 		if !parkCharged(svc.watchers, w, account, size) {
