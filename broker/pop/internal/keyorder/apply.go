@@ -75,7 +75,6 @@ func (q *Queue) Apply(c *Change, p codec.PhyOffset, visible int64) *Queue {
 		}
 	}
 	var pop *Pop
-	var ended []Pop
 	if c.Op == Deliver {
 		pop = &Pop{Time: c.Time, attempt: c.Attempt}
 	}
@@ -88,8 +87,8 @@ func (q *Queue) Apply(c *Change, p codec.PhyOffset, visible int64) *Queue {
 		switch c.Op {
 		case Deliver:
 			if m == first && m.Pop != nil {
-				reached := m.delayed || !slices.Contains(ended, *m.Pop)
-				ended = append(ended, *m.Pop)
+				reached := m.delayed || !m.Pop.ended
+				m.Pop.ended = true
 				q.endDelivery(first, c.Attempt, reached)
 			}
 			m.Visible = visible

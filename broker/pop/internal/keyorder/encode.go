@@ -1,6 +1,8 @@
 package keyorder
 
 import (
+	"cmp"
+
 	"skylark/codec"
 	"skylark/internal/varint"
 )
@@ -47,6 +49,7 @@ const (
 	isSuspended
 	isDelayed
 	hasNewPop // else it has that of the delivered message before it
+	hasEndedPop
 )
 
 func bit(on bool, value int64) int64 {
@@ -69,7 +72,7 @@ func (q *Queue) Append(b []byte, now int64) []byte {
 		isNew := m.Pop != nil && (pop == nil || *m.Pop != *pop)
 		b = varint.Append(b, int64(m.Offset-at), int64(m.Key), int64(m.Failures), int64(m.Repeats),
 			bit(m.Pop != nil, isDelivered)|bit(m.Acked, isAcked)|bit(m.suspended, isSuspended)|
-				bit(m.delayed, isDelayed)|bit(isNew, hasNewPop))
+				bit(m.delayed, isDelayed)|bit(isNew, hasNewPop)|bit(isNew && m.Pop.ended, hasEndedPop))
 		if at = m.Offset + 1; isNew {
 			b, pop = varint.Append(b, m.Pop.Time, int64(m.Pop.attempt)), m.Pop
 		}
@@ -89,6 +92,7 @@ func Read(r *varint.Reader, now int64) *Queue {
 	q, next := New(codec.QueueOffset(r.Int())), codec.QueueOffset(r.Int())
 	q.Origin, q.mark, q.markAt = codec.PhyOffset(r.Int()), codec.PhyOffset(r.Int()), codec.QueueOffset(r.Int())
 	var pop *Pop
+	pops := map[Pop]*Pop{} // their messages may interleave
 	for range r.Len() {
 		m := &Message{Offset: q.Next + codec.QueueOffset(r.Int()), Key: Key(r.Int()), Failures: int32(r.Int()),
 			Repeats: int32(r.Int())}
@@ -97,7 +101,9 @@ func Read(r *varint.Reader, now int64) *Queue {
 			return nil
 		}
 		if q.add(m); state&hasNewPop != 0 {
-			pop = &Pop{Time: r.Int(), attempt: Key(r.Int())}
+			pop = &Pop{Time: r.Int(), attempt: Key(r.Int()), ended: state&hasEndedPop != 0}
+			pop = cmp.Or(pops[*pop], pop)
+			pops[*pop] = pop
 		}
 		if state&isDelivered != 0 {
 			q.setPop(m, pop)

@@ -30,7 +30,8 @@ func KeyOf(name []byte) Key {
 // Pop is what the messages of one delivery have in common.
 type Pop struct {
 	Time    int64
-	attempt Key // the hash of its id, or 0
+	attempt Key  // the hash of its id, or 0
+	ended   bool // one of its keys was taken back, so the consumer may never have come to the others
 }
 
 // AttemptOf returns the hash of an attempt id, or 0 for none.
