@@ -25,6 +25,7 @@ func (s *Service) AdoptCheckPoints(from, end codec.PhyOffset) {
 		}
 		return fresh
 	})
+	s.adoptKeyed(t)
 	s.dropRedundant(t)
 }
 

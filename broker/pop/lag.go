@@ -23,10 +23,7 @@ func (s *Service) Lag(topic, group string, queueID int32) (l Lag) {
 	l.Next, _ = s.Position(topic, group, queueID)
 	l.Ready = max(int64(s.o.Store.MaxOffset(topic, queueID)-l.Next), 0)
 	t, key := s.table.Load(), queueKey{topic, group, queueID}
-	s.order.mu.Lock()
-	ordered := s.order.table[key].openFrom(l.Next)
-	s.order.mu.Unlock()
-	l.Inflight = t.invisible(key) + int64(len(ordered))
+	l.Inflight = t.invisible(key) + int64(len(s.order.get(key).openFrom(l.Next)))
 	t.withKeyed(key, func(k *keyorder.Queue) {
 		l.Ready = max(l.Ready-int64(k.Next-l.Next), 0) + int64(k.Held())
 		l.Inflight += int64(k.Len() - k.Held())

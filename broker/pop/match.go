@@ -27,8 +27,7 @@ func (s *Service) queueMatches(req *Request, key queueKey, limit int) bool {
 	at, _ := s.Position(key.topic, key.group, key.queueID)
 	end := s.o.Store.MaxOffset(key.topic, key.queueID)
 	switch {
-	case end <= at,
-		req.Order && s.order.blocked(req.AttemptID, key, 0) && !s.o.Offsets.HasReset(key.topic, key.group, key.queueID):
+	case end <= at, req.Order && s.order.blocked(req.AttemptID, key, 0):
 		return false
 	case req.Filter == nil, int64(end-at) > int64(limit):
 		return true

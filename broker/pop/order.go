@@ -59,6 +59,16 @@ func (t *orderTable) load() error {
 	return nil
 }
 
+// get returns a copy of a queue's entry, or nil.
+func (t *orderTable) get(k queueKey) *orderInfo {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if o := t.table[k]; o != nil {
+		return o.clone()
+	}
+	return nil
+}
+
 // each calls f with mu for every entry.
 func (t *orderTable) each(f func(queueKey, *orderInfo)) {
 	t.mu.Lock()

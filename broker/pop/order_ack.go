@@ -44,7 +44,8 @@ func (t *orderTable) toNote(q *queue) *orderInfo {
 }
 
 func (s *Service) commitOrderly(r *Receipt, q *queue, at codec.QueueOffset) (free bool, err error) {
-	if done, ok := s.o.Offsets.Query(q.group, q.topic, q.queueID); ok && at < done {
+	done := s.committed(q.queueKey)
+	if at < done {
 		return false, ErrSettled
 	}
 	t := &s.order
@@ -58,8 +59,8 @@ func (s *Service) commitOrderly(r *Receipt, q *queue, at codec.QueueOffset) (fre
 		t.release(q.queueKey, o)
 	}
 	t.changed(q.queueKey)
-	if !s.o.Offsets.HasReset(q.topic, q.group, q.queueID) {
-		s.commit(q, o.next())
+	if q.unordered = false; !s.o.Offsets.HasReset(q.topic, q.group, q.queueID) {
+		s.commit(q, max(o.next(), done)) // pops without order may have passed it
 	}
 	return !t.wakeLater(q.queueKey, o), nil
 }

@@ -71,7 +71,7 @@ func (svc *Service) resetInBroker(h *codec.ResetOffsetRequestHeader, t *topic.To
 		svc.o.Pop.Moved(q.Topic, h.Group, q.QueueID, at)
 		svc.o.Hold.WakeQueue(hold.Key{Topic: q.Topic, QueueID: q.QueueID})
 	}
-	if err := errors.Join(svc.o.Resets.Save(), svc.o.Offsets.Save()); err != nil {
+	if err := errors.Join(svc.o.Pop.SaveOrder(), svc.o.Resets.Save(), svc.o.Offsets.Save()); err != nil {
 		return nil, err
 	}
 	svc.o.Log.Info("offsets reset", "group", h.Group, "topic", t.Name, "queues", len(table), "timestamp",
