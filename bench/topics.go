@@ -47,7 +47,7 @@ func (o *Options) topicsOf(conn int) (names []string) {
 // topic is the one whose route stands for all: the last, so that the others were made before it.
 func (t *target) topic() string { return t.o.topicName(max(t.o.Topics, 1) - 1) }
 
-// createTopics makes all topics, or gives them the configuration c, in batches; a broker that has no request for that
+// createTopics makes all topics, or updates them, in batches; a broker that has no request for that
 // gets them one by one.
 func (t *target) createTopics(ctx context.Context, addr string) error {
 	for batch := range slices.Chunk(t.o.topicNames(), createBatch) {
