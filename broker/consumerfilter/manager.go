@@ -194,7 +194,7 @@ func (m *Manager) register(next map[key]*Entry, k key, s *body.SubscriptionData)
 	old := next[k]
 	if old != nil {
 		if s.SubVersion <= old.ClientVersion {
-			if s.SubVersion == old.ClientVersion && old.Dead() {
+			if old.Dead() { // Java wants the same version, but that member may be gone for good
 				m.revive(next, k, old)
 			}
 			return nil

@@ -86,7 +86,7 @@ func TestRegister(t *testing.T) {
 	})
 }
 
-// A group that is gone keeps its entry for a day; the same version revives it.
+// A group that is gone keeps its entry for a day; any member revives it.
 func TestDeadAndAlive(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := open(t, newFS(t))
@@ -100,7 +100,8 @@ func TestDeadAndAlive(t *testing.T) {
 		require.True(t, m.Lookup("S", "g").Dead())
 		require.False(t, m.Lookup("S", "other").Dead())
 		register(t, m, "g", sql("S", "a > 5", 9))
-		require.True(t, m.Lookup("S", "g").Dead(), "an older version does not revive")
+		require.False(t, m.Lookup("S", "g").Dead(), "an older version revives")
+		m.Unregister("g")
 		register(t, m, "g", sql("S", "a > 5", 10))
 		require.False(t, m.Lookup("S", "g").Dead())
 		m.Unregister("g")
@@ -118,6 +119,25 @@ func TestDeadAndAlive(t *testing.T) {
 		require.NotNil(t, m.Lookup("S", "other"), "the living stay")
 		require.Equal(t, len("a > 7"), m.bytes)
 	})
+}
+
+func TestOlderMemberKeepsTheEntryAfterARestart(t *testing.T) {
+	for _, expression := range []string{"a > 5", "b > 5"} {
+		synctest.Test(t, func(t *testing.T) {
+			fsys := newFS(t)
+			m := open(t, fsys)
+			bits := func() []byte { return m.BitMaps()(nil, []byte("S"), []byte("a\x016")) }
+			register(t, m, "g", sql("S", "a > 5", 10))
+			require.NoError(t, m.Persist())
+			alive := bits()
+			m = open(t, fsys)
+			require.Equal(t, alive, bits(), "a dead entry leaves no gap in the bit maps")
+			register(t, m, "g", sql("S", expression, 9))
+			time.Sleep(25 * time.Hour)
+			require.NoError(t, m.Persist())
+			require.NotNil(t, m.Lookup("S", "g"))
+		})
+	}
 }
 
 func TestDeleted(t *testing.T) {
