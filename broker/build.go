@@ -7,6 +7,7 @@ import (
 	"net"
 	"path"
 
+	"skylark/broker/conn"
 	"skylark/broker/forward"
 	"skylark/broker/internal/admit"
 	"skylark/broker/internal/clients"
@@ -312,6 +313,9 @@ func (b *Broker) buildPeers(h inside.Hooks) {
 			return notify(c, group)
 		},
 		AskSubscriptions: remoting.SubscriptionAsker(b.server, b.readers),
+		WakePulls: func(c reactor.Conn, group string, subs []*conn.Subscription) {
+			b.consume.WakeOutdated(c, group, subs)
+		},
 		DropPolls: func(connID uint64) {
 			b.consume.Parked().Drop(connID)
 			b.receive.Drop(connID)

@@ -81,6 +81,7 @@ func (svc *Service) registerConsumer(cl conn.Client, cd *body.ConsumerData,
 	reg := conn.Registration{Client: cl, Group: g.Name, Type: cd.ConsumeType, Model: cd.MessageModel,
 		From: cd.ConsumeFromWhere, WithoutSub: hb.WithoutSub && hb.HeartbeatFingerprint != 0,
 		Fingerprint: hb.HeartbeatFingerprint}
+	var changed []*conn.Subscription
 	for _, sd := range cd.SubscriptionDataSet {
 		if sd == nil || sd.Topic == "" {
 			continue
@@ -89,12 +90,31 @@ func (svc *Service) registerConsumer(cl conn.Client, cd *body.ConsumerData,
 		// reason.
 		s, _ := conn.NewSubscription(cloneSubscription(sd))
 		reg.Subscription = append(reg.Subscription, s)
+		if svc.isNewFilter(cl.Conn, g.Name, s) {
+			changed = append(changed, s)
+		}
 	}
 	svc.noteBroadcastStart(cl, cd)
 	if resend, err = svc.members.Register(reg, g.Config.NotifyConsumerIDsChangedEnable); err == nil {
 		svc.noteBroadcaster(&reg)
+		if len(changed) > 0 {
+			svc.o.WakePulls(cl.Conn, g.Name, changed)
+		}
 	}
 	return resend, err
+}
+
+// isNewFilter reports whether pulls of a connection may be parked with another filter than sub.
+func (svc *Service) isNewFilter(c reactor.Conn, group string, sub *conn.Subscription) bool {
+	members, topic := svc.members.Get(group), []byte(sub.Data.Topic)
+	if members == nil {
+		return false
+	}
+	old, known := members.OwnSubscription(c, topic, 0)
+	if !known {
+		old = members.Subscription(topic)
+	}
+	return old == nil || !old.SameFilter(sub)
 }
 
 // noteBroadcaster puts a broadcasting consumer on the roster. It may stop before it pulls, or pull from another replica.

@@ -35,8 +35,9 @@ const (
 
 // MayBeSDK reports whether a pull looks like one of Apache's Java or Go SDK. Only a heartbeat tells for certain.
 func MayBeSDK(language codec.LanguageCode, version int, h *codec.PullMessageHeader) bool {
+	namesFilter := h.SubVersion != 0 || h.SysFlag&codec.PullFlagSubscription != 0
 	return h.SuspendTimeoutMillis > longTimeout.Milliseconds() &&
-		(language == codec.LanguageJava || isGoSDK(language, version))
+		(language == codec.LanguageJava && namesFilter || isGoSDK(language, version))
 }
 
 // IsSDK goes by the client's heartbeat, and by MayBeSDK while the first one is still due. RocketMQ's proxy sends none.
@@ -77,6 +78,8 @@ type Question struct {
 	// Version is the oldest version of the subscription that will do.
 	Version        int64
 	MayBeSDK, Lite bool
+	// Insists has a client asked again at once although its last answer was too late.
+	Insists bool
 
 	millis   int64 // when it arose
 	awaited  bool
@@ -169,6 +172,9 @@ func (svc *Service) request(s *Session, r *report, q Question) {
 		} else if info != nil {
 			answer = svc.readReport(info, q, r.shared)
 		}
+		if answer.Sub != nil && svc.isNewFilter(q.Conn, q.Group, answer.Sub) {
+			svc.o.WakePulls(q.Conn, q.Group, []*conn.Subscription{answer.Sub})
+		}
 		answered, next := s.reports.settle(r, answer, awaited, clock.Steady(svc.o.Clock))
 		for _, a := range answered {
 			a.done()
@@ -192,7 +198,7 @@ func (rs *reports) join(q Question, now int64) (r *report, first bool) {
 		r = &report{askFrom: now, shared: true}
 		rs.table[groupTopic{group: q.Group}] = r
 	}
-	if r == nil || now < r.askFrom && !(r.hurried && q.awaited) {
+	if r == nil || now < r.askFrom && !(r.hurried && (q.awaited || q.Insists)) {
 		return nil, false
 	} else if len(r.waiting) > 0 && rs.waiting >= maxQueues {
 		r.Postponed = true // until the answer that is under way

@@ -45,6 +45,8 @@ type Report struct {
 	partial bool
 	// Postponed says that the client cannot answer yet. That holds for at most HeartbeatWaitMillis.
 	Postponed bool
+	// Declined says that the client has answered without any subscription, which a running SDK does not.
+	Declined bool
 	// overdue says that an SDK has not answered in that time. It then gets all that it could be owed.
 	overdue bool
 	// hurried says that the client was not taken for an SDK, and has not answered in time. It may still prove to be one.
@@ -54,6 +56,7 @@ type Report struct {
 // readReport leaves out what differs between topics if the report is shared.
 func (svc *Service) readReport(info *body.ConsumerRunningInfo, asked Question, shared bool) Report {
 	r := Report{Unread: map[int32]bool{}, Stored: map[int32]codec.QueueOffset{}, partial: shared}
+	r.Declined = len(info.SubscriptionSet) == 0
 	var version int64
 	for _, sd := range info.SubscriptionSet {
 		if !shared && sd != nil && sd.Topic == asked.Topic && sd.SubVersion >= asked.Version &&

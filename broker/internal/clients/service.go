@@ -50,6 +50,8 @@ type Options struct {
 	AskSubscriptions Asker
 	// DropPolls removes the long polls of a connection.
 	DropPolls func(connID uint64)
+	// WakePulls ends a member's long polls that wait with other filters for the topics of subs. It may be nil.
+	WakePulls func(c reactor.Conn, group string, subs []*conn.Subscription)
 }
 
 // Service tracks the clients of one broker.
@@ -66,6 +68,9 @@ type Service struct {
 
 // New returns a Service without clients.
 func New(o Options) *Service {
+	if o.WakePulls == nil {
+		o.WakePulls = func(reactor.Conn, string, []*conn.Subscription) {}
+	}
 	svc := &Service{o: o, activity: newActivity(o.Stats)}
 	svc.members = conn.NewConsumerManager(o.Clock, o.Log, tasks.Millis(o.Config.Broker().ChannelExpiredTimeout), conn.Events{
 		Changed: svc.membersChanged, Registered: svc.subscribed, Gone: svc.o.Filters.Unregister, Ghost: svc.closeGhost})

@@ -99,13 +99,29 @@ func (q *Pull) park() bool {
 	return true
 }
 
-// mayHold repeats the checks for an offset reset and a changed topic. A change just before the pull was parked has not
-// woken it.
+// mayHold repeats the checks for an offset reset and a changed topic or filter. A change just before the pull was parked
+// has not woken it.
 func (svc *Service) mayHold(q *Pull, key hold.Key) bool {
-	if svc.hasReset(key.Topic, q.group.Name, key.QueueID, q.sender) {
+	if svc.hasReset(key.Topic, q.group.Name, key.QueueID, q.sender) || q.filterChanged() {
 		return false
 	}
 	return q.topic.Light || svc.o.Topics.Get(key.Topic) == q.topic
+}
+
+// WakeOutdated responds to a member's pulls that are parked with other filters for the topics of subs.
+func (svc *Service) WakeOutdated(c reactor.Conn, group string, subs []*conn.Subscription) {
+	byTopic := make(map[string]*conn.Subscription, len(subs))
+	for _, sub := range subs {
+		byTopic[sub.Data.Topic] = sub
+	}
+	svc.parked.WakeIf(func(wait hold.Wait) bool {
+		w := wait.(*heldPull)
+		if w.Conn.ID() != c.ID() || string(w.h.ConsumerGroup) != group {
+			return false
+		}
+		sub := byTopic[string(w.h.Topic)]
+		return sub != nil && !sub.SameFilter(w.sub)
+	})
 }
 
 // WakeRevoked refuses the parked pulls whose callers have lost their rights.
@@ -253,6 +269,7 @@ func (s *wake) add(w *heldPull, mayWait bool) bool {
 			return false
 		}
 		w.grant.Settle(0)
+		q.cfg = w.svc.o.Config.Snapshot() // a postponed pull has not run
 		q.refuse(codec.RespSystemBusy, "too many reads of cold data wait", 0)
 	}
 	w.release()

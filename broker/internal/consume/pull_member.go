@@ -24,16 +24,19 @@ func (q *Pull) memberSubscription(cg *conn.Consumers) (ok bool, outcome pullOutc
 			clients.ExpectBroadcast(q.Conn)
 		}
 		sub, ambiguous = cg.Subscription(q.Header.Topic), cg.Variants(q.topic.Name) != nil
-		sure = sub != nil && !ambiguous && (version == 0 || version == sub.Data.SubVersion || sub.All())
+		// The Go SDK's pulls name no version.
+		sure = sub != nil && !ambiguous && (version == 0 && !q.willNameFilter() || version == sub.Data.SubVersion || sub.All())
 	}
 	if !sure || !current(sub) {
 		r := clients.Reported(q.Conn, q.group.Name, q.topic.Name)
 		if current(r.Sub) {
 			return q.use(r.Sub)
 		}
-		if (!q.hasReport || !r.Postponed) && q.longPoll && q.postpone(q.ask) {
+		if (!q.hasReport || !r.Postponed) && q.longPoll &&
+			q.postpone(func(w *heldPull) bool { return q.ask(w, !q.hasReport && q.willNameFilter()) }) {
 			return false, pullParked
 		}
+		ambiguous = ambiguous || q.willNameFilter()
 	}
 	switch {
 	case sub == nil:
@@ -51,6 +54,25 @@ func (q *Pull) memberSubscription(cg *conn.Consumers) (ok bool, outcome pullOutc
 	return q.use(sub)
 }
 
+// willNameFilter reports whether the sender pulls again after a refusal, and brings its filter in an answer or a heartbeat.
+func (q *Pull) willNameFilter() bool {
+	if q.Forwarded != 0 { // the former master adds the filter once it knows it
+		return q.MayBeSDK
+	}
+	return clients.SessionOf(q.Conn) != nil && q.fromSDK() && !clients.Reported(q.Conn, q.group.Name, q.topic.Name).Declined
+}
+
+// filterChanged reports whether a heartbeat has replaced the filter that memberSubscription has found.
+func (q *Pull) filterChanged() bool {
+	h := &q.Header
+	cg := q.svc.o.Consumers.Get(q.group.Name)
+	if cg == nil || h.SysFlag&codec.PullFlagSubscription != 0 {
+		return false
+	}
+	own, _ := cg.OwnSubscription(q.Conn, h.Topic, h.SubVersion)
+	return own != nil && own.Data.SubVersion >= h.SubVersion && !own.SameFilter(q.sub)
+}
+
 func (q *Pull) use(sub *conn.Subscription) (ok bool, outcome pullOutcome) {
 	switch q.sub = sub; {
 	case sub.Err != nil && sub.IsTag():
@@ -66,11 +88,11 @@ func (q *Pull) use(sub *conn.Subscription) (ok bool, outcome pullOutcome) {
 }
 
 // ask runs a postponed pull anew once its client has reported its state, or has failed to.
-func (q *Pull) ask(w *heldPull) bool {
+func (q *Pull) ask(w *heldPull, insists bool) bool {
 	w.hasReport = true
 	id, _ := q.position()
 	return q.svc.o.Clients.Ask(clients.Question{Conn: q.Conn, Group: q.group.Name, Topic: q.topic.Name, QueueID: id,
-		Version: q.Header.SubVersion, MayBeSDK: q.MayBeSDK, Lite: q.isLite()}, w.Wake)
+		Version: q.Header.SubVersion, MayBeSDK: q.MayBeSDK, Lite: q.isLite(), Insists: insists}, w.Wake)
 }
 
 const awaitsReport = "this offset is checked once the consumer can report its state"
@@ -81,7 +103,7 @@ func (q *Pull) report() (r clients.Report, outcome pullOutcome, done bool) {
 	noRoom := false
 	if !q.hasReport && q.longPoll && !q.Header.Physical && q.Forwarded == 0 {
 		noRoom = q.fromSDK() // other clients may not pull again
-		if q.postpone(func(w *heldPull) bool { noRoom = false; return q.ask(w) }) {
+		if q.postpone(func(w *heldPull) bool { noRoom = false; return q.ask(w, false) }) {
 			return r, pullParked, true
 		}
 	} else if !q.hasReport {
