@@ -13,6 +13,18 @@ import (
 // ErrOffsetReset means that a commit was ignored because an operator has reset the offset. Clients treat it as success.
 var ErrOffsetReset = refusal.New(codec.RespSuccess, "Offset has been previously reset")
 
+// Commit is CommitOffset for a client, whose offset may date from before a reset or a topic's deletion.
+func (svc *Service) Commit(c clients.Peer, h *codec.UpdateConsumerOffsetRequestHeader, oneway bool) error {
+	stale := svc.checkCommit(c, h, oneway)
+	defer svc.o.Resets.Enter(queueOf(h)).Leave()
+	if svc.undoesReset(c, h, oneway) {
+		return ErrOffsetReset
+	} else if stale != nil {
+		return stale
+	}
+	return svc.CommitOffset(h, c.RemoteAddr())
+}
+
 // CommitOffset stores a group's progress in a queue.
 func (svc *Service) CommitOffset(h *codec.UpdateConsumerOffsetRequestHeader, remote netip.AddrPort) error {
 	if svc.o.Groups.Get(h.ConsumerGroup) == nil {
@@ -46,14 +58,18 @@ func (svc *Service) hasReset(topic, group string, id int32, client func() resets
 // anyone stands for a client that is not known.
 func anyone() resets.Client { return resets.Client{} }
 
-// undoesReset reports whether a commit comes from a consumer that may not have heard of a reset.
+// undoesReset reports whether a commit comes from a consumer that may not have followed a reset.
 func (svc *Service) undoesReset(c clients.Peer, h *codec.UpdateConsumerOffsetRequestHeader, oneway bool) bool {
-	return svc.owesResets(h.ConsumerGroup) && svc.o.Config.Broker().UseServerSideResetOffset &&
-		svc.hasReset(h.Topic, h.ConsumerGroup, h.QueueID, func() resets.Client {
-			members := svc.o.Consumers.Get(h.ConsumerGroup)
-			return resets.Client{Remote: c.RemoteAddr(), Forwarded: c.Forwarded != 0,
-				Tool: !oneway && c.Forwarded == 0 && (members == nil || !members.Has(c.Conn))}
-		})
+	if !svc.owesResets(h.ConsumerGroup) || !svc.o.Config.Broker().UseServerSideResetOffset {
+		return false
+	}
+	members := svc.o.Consumers.Get(h.ConsumerGroup)
+	from := resets.Client{Remote: c.RemoteAddr(), Tool: !oneway && c.Forwarded == 0 && (members == nil || !members.Has(c.Conn))}
+	return svc.o.Resets.Undoes(queueOf(h), from, h.CommitOffset, oneway)
+}
+
+func queueOf(h *codec.UpdateConsumerOffsetRequestHeader) pop.GroupQueue {
+	return pop.GroupQueue{Topic: h.Topic, Group: h.ConsumerGroup, QueueID: h.QueueID}
 }
 
 // takeReset returns the offset to which an operator has moved the client.
@@ -67,7 +83,7 @@ func (q *Pull) takeReset() (codec.QueueOffset, bool) {
 
 // sender knows the client from its heartbeat, or from a former master, which names those that broadcast.
 func (q *Pull) sender() resets.Client {
-	c := resets.Client{Remote: q.Conn.RemoteAddr(), Forwarded: q.Forwarded != 0}
+	c := resets.Client{Remote: q.Conn.RemoteAddr(), Forwarded: q.Forwarded != 0, Lite: q.isLite()}
 	if id := q.Header.ProxyForwardClientID; len(id) > 0 {
 		c.ID, c.Broadcasts = string(id[:min(len(id), maxClientIDBytes)]), true
 	} else if members := q.svc.o.Consumers.Get(q.group.Name); members != nil {

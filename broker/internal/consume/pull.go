@@ -97,6 +97,7 @@ type Pull struct {
 	hasBegin  bool              // beginAt knows where the queue ended at the heartbeat
 	requested codec.QueueOffset // before beginAt
 	deadline  int64             // steady ms; 0 until a pull of a limited group is parked
+	resets    uint64            // the version of the reset table when the execution began
 	grant     rate.Grant
 
 	topic *topic.Topic
@@ -156,7 +157,7 @@ const (
 )
 
 func (q *Pull) serve() pullOutcome {
-	q.cfg = q.svc.o.Config.Snapshot()
+	q.cfg, q.resets = q.svc.o.Config.Snapshot(), q.svc.o.Resets.Version()
 	if ok, outcome := q.check(); !ok {
 		return outcome
 	}
@@ -259,7 +260,13 @@ func (q *Pull) commit() {
 	}
 }
 
+// storeOffset drops an offset that a reset may have overtaken. Consumers repeat their commits.
 func (q *Pull) storeOffset(at codec.QueueOffset) {
+	gate := q.svc.o.Resets.Enter(pop.GroupQueue{Topic: q.topic.Name, Group: q.group.Name, QueueID: q.Header.QueueID})
+	defer gate.Leave()
+	if gate.ResetSince(q.resets) {
+		return
+	}
 	if err := q.svc.o.Offsets.Commit(q.Conn.RemoteAddr(), q.group.Name, q.topic.Name, q.Header.QueueID, at); err != nil {
 		q.svc.o.Log.Warn("consumer offset not taken", "group", q.group.Name, "topic", q.topic.Name, "error", err)
 	}

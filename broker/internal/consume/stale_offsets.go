@@ -194,11 +194,8 @@ func (svc *Service) noteQuery(c clients.Peer, group, topic string, id int32, cha
 	}
 }
 
-// CheckCommit refuses a consumer's stale offset. A tool's is taken: it neither pulls, nor joins, nor commits one-way.
-func (svc *Service) CheckCommit(c clients.Peer, h *codec.UpdateConsumerOffsetRequestHeader, oneway bool) error {
-	if svc.undoesReset(c, h, oneway) {
-		return ErrOffsetReset
-	}
+// checkCommit refuses a consumer's stale offset. A tool's is taken: it neither pulls, nor joins, nor commits one-way.
+func (svc *Service) checkCommit(c clients.Peer, h *codec.UpdateConsumerOffsetRequestHeader, oneway bool) error {
 	deleted, group := svc.deletionOf(h.Topic), h.ConsumerGroup
 	if deleted == nil || clients.SessionOf(c.Conn) == nil || !deleted.Had(h.QueueID, h.CommitOffset) {
 		return nil

@@ -49,12 +49,7 @@ func (p *consumerProcessor) commit(r *rpc.Request, h *codec.UpdateConsumerOffset
 	// Apache's Go client does not mark its one-way requests.
 	oneway := sentOneway(r) || r.Cmd.Language == codec.LanguageGo && r.Cmd.Version < codec.Version500
 	c := peerOf(r)
-	commit := func(h *codec.UpdateConsumerOffsetRequestHeader) error {
-		if err := p.consume.CheckCommit(c, h, oneway); err != nil {
-			return err
-		}
-		return p.consume.CommitOffset(h, c.RemoteAddr())
-	}
+	commit := func(h *codec.UpdateConsumerOffsetRequestHeader) error { return p.consume.Commit(c, h, oneway) }
 	if resp, ok := p.static.serve(r, &h.TopicHeader, h.Topic, h.QueueID, func(q *statictopic.Queue) response {
 		return result(p.static.Commit(q, *h, commit))
 	}); ok {

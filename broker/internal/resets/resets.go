@@ -54,7 +54,9 @@ type Client struct {
 	// Forwarded says that its heartbeats go to a former master.
 	Forwarded bool
 	// Tool marks a commit that seems to come from no consumer.
-	Tool   bool
+	Tool bool
+	// Lite marks the pull of a lite pull consumer.
+	Lite   bool
 	Remote netip.AddrPort
 }
 
@@ -63,14 +65,17 @@ type reset struct {
 	At codec.QueueOffset `json:"offset"`
 	// Millis tells a repeated reset from the first.
 	Millis int64 `json:"millis"`
-	// Heard keeps a broadcasting member from counting as a latecomer.
+	// Heard keeps a broadcasting member from counting as a latecomer. For a clustering group, only Undoes is left to do.
 	Heard bool `json:"heard,omitempty"`
+	Old   span `json:"old,omitzero"`
 
 	since     int64          // steady ms, when this broker learned of it
 	inherited bool           // from the last run or another replica
 	told      netip.AddrPort // the connection that was last sent At
 	anonymous bool           // that connection has had no heartbeat
 	tells     int
+	ledFrom   codec.QueueOffset // the highest offset of a pull that was sent At
+	ledLite   netip.AddrPort    // the lite pull consumer that was moved
 }
 
 func (r *reset) encode() (data []byte) {
@@ -90,11 +95,13 @@ type Table struct {
 	groups   sync.Map // the number of entries, by consumer group
 	mu       sync.Mutex
 	pending  map[reader]*reset
+	version  atomic.Uint64
+	gates    *[256]Gate
 }
 
 // Open reads the resets of the last run.
 func Open(fsys vfs.FS, configDir string, offsets *offset.Manager, c clock.Clock, log *slog.Logger) *Table {
-	t := &Table{offsets: offsets, clock: c, pending: map[reader]*reset{}}
+	t := &Table{offsets: offsets, clock: c, pending: map[reader]*reset{}, gates: new([256]Gate)}
 	t.file.Init(fsys, path.Join(configDir, "pendingResets.json"))
 	if err := persist.LoadEntries(&t.file, t.Apply); err != nil {
 		log.Warn("running consumers may miss the last offset resets", "error", err)
@@ -119,8 +126,12 @@ func (t *Table) Assign(q pop.GroupQueue, at codec.QueueOffset, members *conn.Con
 	} else if members == nil {
 		ids = append(ids, latecomers)
 	}
+	gate := t.gate(q)
+	gate.lock()
+	defer gate.mu.Unlock()
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	old := t.oldOffsets(q)
 	if err := t.offsets.AssignReset(q.Topic, q.Group, q.QueueID, at); err != nil {
 		return err
 	}
@@ -129,9 +140,13 @@ func (t *Table) Assign(q pop.GroupQueue, at codec.QueueOffset, members *conn.Con
 		t.set(reader{GroupQueue: q}, nil)
 	}
 	r := reset{At: at, Millis: t.clock.Millis(), since: clock.Steady(t.clock)}
+	if !broadcasts {
+		r.Old = old
+	}
 	for _, id := range ids {
 		t.set(reader{q, id}, new(r))
 	}
+	gate.version = t.version.Add(1)
 	return nil
 }
 
@@ -155,12 +170,13 @@ func (t *Table) set(who reader, r *reset) {
 
 func (t *Table) expired(who reader, r *reset) bool {
 	age := clock.Steady(t.clock) - r.since
-	return age >= waitMillis || who.clientID == latecomers && age >= lateMillis || r.Heard && age >= 2*lateMillis
+	return age >= waitMillis || who.clientID == latecomers && age >= lateMillis ||
+		r.Heard && who.clientID != "" && age >= 2*lateMillis
 }
 
 func (t *Table) counts(who reader, r *reset) bool {
 	at, ok := t.offsets.Query(who.Group, who.Topic, who.QueueID)
-	popped := who.clientID == "" && !r.inherited && r.tells == 0 && !t.marked(who.GroupQueue)
+	popped := who.clientID == "" && !r.inherited && !r.Heard && r.tells == 0 && !t.marked(who.GroupQueue)
 	return ok && at == r.At && !popped && !t.expired(who, r)
 }
 
@@ -209,11 +225,11 @@ func (t *Table) Has(q pop.GroupQueue, c Client) bool {
 }
 
 func (r *reset) tellsAgain(c Client) bool {
-	return r.tells == 0 || r.tells < maxTells && !c.Tool && (!r.anonymous || c.Forwarded || r.told != c.Remote)
+	return r.tells == 0 || r.tells < maxTells && (!r.anonymous || c.ID != "" || c.Forwarded || r.told != c.Remote)
 }
 
-// Take returns the offset to which a pull must be moved, and takes the mark. A reset is over when its reader pulls at the
-// new offset, or has ignored every answer.
+// Take returns the offset to which a pull must be moved, and takes the mark. A reset is owed until its reader pulls at
+// the new offset, or has ignored every answer.
 func (t *Table) Take(q pop.GroupQueue, c Client, h *codec.PullMessageHeader) (codec.QueueOffset, bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -223,13 +239,24 @@ func (t *Table) Take(q pop.GroupQueue, c Client, h *codec.PullMessageHeader) (co
 	who, r := t.find(q, c)
 	at, marked := t.offsets.TakeReset(q.Topic, q.Group, q.QueueID)
 	if r == nil {
+		if heard := t.held(q); heard != nil && 0 <= h.QueueOffset && h.QueueOffset < heard.At { // a seek
+			t.set(reader{GroupQueue: q}, nil)
+		}
 		return at, marked
 	}
 	there := h.QueueOffset == r.At && (h.SysFlag&codec.PullFlagCommitOffset == 0 || h.CommitOffset == r.At)
+	old := span{r.Old.From, max(r.Old.To, r.ledFrom)}
 	switch {
 	case marked || !there && r.tellsAgain(c):
 		r.told, r.anonymous, r.tells = c.Remote, c.ID == "", r.tells+1
+		if h.QueueOffset != r.At {
+			if r.ledFrom = max(r.ledFrom, h.QueueOffset); c.Lite {
+				r.ledLite = c.Remote
+			}
+		}
 		return r.At, true
+	case who.clientID == "" && there && old != span{r.At, r.At}:
+		t.set(who, &reset{At: r.At, Millis: r.Millis, Heard: true, Old: old, ledLite: r.ledLite, since: clock.Steady(t.clock)})
 	case who.clientID == "":
 		t.set(who, nil)
 	default:

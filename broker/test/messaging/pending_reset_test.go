@@ -155,3 +155,95 @@ func TestFormerMasterForwardsAResetUntilItIsHeard(t *testing.T) {
 	member.Commit("g", "T", 0, 5)
 	require.Equal(t, append([]string{"first"}, AllFive...), member.ReadFrom(5))
 }
+
+// autoCommit commits one-way, as the SDKs' timers do, and returns the group's offset.
+func autoCommit(b *Instance, c *Peer, at codec.QueueOffset) int {
+	require.NoError(b.T, c.Oneway(Request(codec.ReqUpdateConsumerOffset,
+		&codec.UpdateConsumerOffsetRequestHeader{ConsumerGroup: "g", Topic: "T", CommitOffset: at}, nil)))
+	synctest.Wait()
+	return int(b.Committed("g", "T"))
+}
+
+func TestResetOutlastsTheOldCommitsOfALitePullConsumer(t *testing.T) {
+	f := func(name string, from, to codec.QueueOffset, then func(t *testing.T, b *Instance, c *Peer)) {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				b := VirtualBroker(t, "")
+				b.SendN("T", 0, 100)
+				c := b.Dial()
+				c.Beat("a", Consumer(t, "g", 1, "T *"))
+				require.EqualValues(t, from-2, autoCommit(b, c, from-2))
+				b.MustCall(codec.ReqInvokeBrokerToResetOffset,
+					&codec.ResetOffsetRequestHeader{Topic: "T", Group: "g", Offset: &to}, nil)
+				require.Equal(t, codec.RespPullOffsetMoved, c.Do(LitePull(0, from)).Code)
+				require.Equal(t, codec.RespSuccess, c.Do(LitePull(0, to)).Code)
+				require.EqualValues(t, to, autoCommit(b, c, from-2))
+				require.EqualValues(t, to, autoCommit(b, c, from))
+				then(t, b, c)
+			})
+		})
+	}
+	f("progress", 90, 0, func(t *testing.T, b *Instance, c *Peer) {
+		require.Equal(t, 10, autoCommit(b, c, 10))
+		require.Equal(t, 90, autoCommit(b, c, 90))
+	})
+	f("progress on a slave", 90, 0, func(t *testing.T, b *Instance, c *Peer) { require.Equal(t, 70, autoCommit(b, c, 70)) })
+	f("all is fetched again", 90, 80, func(t *testing.T, b *Instance, c *Peer) {
+		Elapse(30 * time.Second)
+		require.Equal(t, 90, autoCommit(b, c, 90))
+	})
+	f("another member", 90, 80, func(t *testing.T, b *Instance, _ *Peer) { require.Equal(t, 90, autoCommit(b, b.Dial(), 90)) })
+	f("a seek", 10, 90, func(t *testing.T, b *Instance, c *Peer) {
+		c.Do(LitePull(0, 9))
+		require.Equal(t, 9, autoCommit(b, c, 9))
+	})
+	f("a tool", 90, 0, func(t *testing.T, b *Instance, _ *Peer) {
+		b.Commit("g", "T", 0, 90)
+		require.EqualValues(t, 90, b.Committed("g", "T"))
+	})
+	f("a second reset", 90, 5, func(t *testing.T, b *Instance, c *Peer) {
+		rewind(b)
+		c.Do(LitePull(0, 37))
+		c.Do(LitePull(0, 0))
+		require.Zero(t, autoCommit(b, c, 90))
+		require.Equal(t, 10, autoCommit(b, c, 10))
+	})
+	f("a restart", 90, 0, func(t *testing.T, b *Instance, _ *Peer) {
+		b = b.Restart()
+		Elapse(9 * time.Minute)
+		require.Zero(t, autoCommit(b, b.Dial(), 90))
+		Elapse(time.Minute)
+		require.Equal(t, 90, autoCommit(b, b.Dial(), 90))
+	})
+}
+
+func TestResetDelaysNoCommitOfAConsumerThatStartsAfterIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := VirtualBroker(t, "")
+		b.SendN("T", 0, 5)
+		b.CreateGroup("g", nil)
+		b.Commit("g", "T", 0, 5)
+		rewind(b)
+		c := b.Dial()
+		require.Equal(t, AllFive, c.ReadFrom(0))
+		require.Equal(t, 5, autoCommit(b, c, 5))
+	})
+}
+
+func TestResetOutlastsTheOldCommitsOfAConsumerThatPulledBeforeItsHeartbeat(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := VirtualBroker(t, "")
+		b.SendN("T", 0, 5)
+		b.Beat("a", Consumer(t, "g", 1, "T *"))
+		rewind(b)
+		b = b.Kill()
+		c := b.Dial()
+		require.Equal(t, codec.RespPullOffsetMoved, c.Do(PullRequest("g", "T", 0, 5, 0)).Code)
+		require.Zero(t, autoCommit(b, c, 5))
+		c.Beat("a", Consumer(t, "g", 1, "T *"))
+		require.Zero(t, autoCommit(b, c, 5))
+		require.Equal(t, codec.RespPullOffsetMoved, c.Do(PullRequest("g", "T", 0, 5, 0)).Code, "its first pull has timed out")
+		require.Equal(t, codec.RespSuccess, c.Do(PullRequest("g", "T", 0, 0, 0)).Code)
+		require.Equal(t, 5, autoCommit(b, c, 5))
+	})
+}

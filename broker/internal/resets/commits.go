@@ -1,0 +1,96 @@
+package resets
+
+import (
+	"hash/maphash"
+	"runtime"
+	"sync"
+
+	"skylark/broker/pop"
+	"skylark/codec"
+	"skylark/internal/clock"
+)
+
+// pollMillis is how long a lite pull consumer is given to poll what it has fetched again. Its old commits look like the end
+// of the replay, so a longer time would hold up real progress.
+const pollMillis = 30_000
+
+// span has the offsets that a group's consumers may have had at a reset, from the committed one to the fetched one.
+type span struct {
+	From codec.QueueOffset `json:"from"`
+	To   codec.QueueOffset `json:"to"`
+}
+
+// Gate makes a commit and its check atomic with Assign. Several queues share one. It is locked before Table.mu.
+type Gate struct {
+	mu      sync.RWMutex
+	version uint64   // of the table after the last Assign
+	_       [32]byte // fills a cache line
+}
+
+var gateSeed = maphash.MakeSeed()
+
+func (t *Table) gate(q pop.GroupQueue) *Gate {
+	hash := 31*maphash.String(gateSeed, q.Group) + maphash.String(gateSeed, q.Topic) + uint64(q.QueueID)
+	return &t.gates[hash%uint64(len(t.gates))]
+}
+
+// Enter keeps a queue from being reset until Leave.
+func (t *Table) Enter(q pop.GroupQueue) *Gate {
+	g := t.gate(q)
+	g.mu.RLock()
+	return g
+}
+
+// Leave ends Enter.
+func (g *Gate) Leave() { g.mu.RUnlock() }
+
+// lock does not queue up: event loops would then wait behind it for a commit that writes to the log.
+func (g *Gate) lock() {
+	for !g.mu.TryLock() {
+		runtime.Gosched()
+	}
+}
+
+// Version counts the finished calls of Assign.
+func (t *Table) Version() uint64 { return t.version.Load() }
+
+// ResetSince reports whether one of the gate's queues was reset after a call of Version.
+func (g *Gate) ResetSince(version uint64) bool { return g.version > version }
+
+// held returns the reset of whichever member holds a queue, heard or not, or nil. The caller holds mu.
+func (t *Table) held(q pop.GroupQueue) *reset {
+	who := reader{GroupQueue: q}
+	if r := t.pending[who]; r != nil && t.counts(who, r) {
+		return r
+	}
+	return nil
+}
+
+// oldOffsets is called before a reset. The caller holds mu.
+func (t *Table) oldOffsets(q pop.GroupQueue) span {
+	committed, _ := t.offsets.Query(q.Group, q.Topic, q.QueueID)
+	fetched, _ := t.offsets.QueryPull(q.Group, q.Topic, q.QueueID)
+	if r := t.held(q); r != nil { // the group's offset is that of the last reset, not a consumer's
+		return span{r.Old.From, max(r.Old.To, r.ledFrom, fetched)}
+	}
+	return span{committed, max(committed, fetched)}
+}
+
+// Undoes reports whether a commit may date from before its sender followed a reset. A pull at the new offset does not rule
+// that out: a lite pull consumer commits its old offset until the application polls the new messages. The first commit that
+// moves the group ends the doubt.
+func (t *Table) Undoes(q pop.GroupQueue, c Client, at codec.QueueOffset, oneway bool) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	switch r := t.held(q); {
+	case r == nil:
+		return false
+	case !r.Heard: // the push consumers of Java 4 and Go follow an answer only after 10 s
+		return r.tells == 0 || r.tells < maxTells && !c.Tool
+	case !oneway, at == r.At, at < r.Old.From, at > r.Old.To:
+		return false
+	default:
+		fetched, _ := t.offsets.QueryPull(q.Group, q.Topic, q.QueueID)
+		return at < r.At || at > fetched || c.Remote == r.ledLite && clock.Steady(t.clock)-r.since < pollMillis
+	}
+}
