@@ -2,7 +2,6 @@ package resets
 
 import (
 	"hash/maphash"
-	"runtime"
 	"sync"
 
 	"skylark/broker/pop"
@@ -43,13 +42,6 @@ func (t *Table) Enter(q pop.GroupQueue) *Gate {
 
 // Leave ends Enter.
 func (g *Gate) Leave() { g.mu.RUnlock() }
-
-// lock does not queue up: event loops would then wait behind it for a commit that writes to the log.
-func (g *Gate) lock() {
-	for !g.mu.TryLock() {
-		runtime.Gosched()
-	}
-}
 
 // Version counts the finished calls of Assign.
 func (t *Table) Version() uint64 { return t.version.Load() }

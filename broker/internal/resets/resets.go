@@ -127,7 +127,7 @@ func (t *Table) Assign(q pop.GroupQueue, at codec.QueueOffset, members *conn.Con
 		ids = append(ids, latecomers)
 	}
 	gate := t.gate(q)
-	gate.lock()
+	gate.mu.Lock()
 	defer gate.mu.Unlock()
 	t.mu.Lock()
 	defer t.mu.Unlock()
