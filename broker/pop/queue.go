@@ -21,11 +21,12 @@ type queueKey struct {
 // queue is a group's position in a queue. mu is held while somebody pops.
 type queue struct {
 	queueKey
-	mu    sync.Mutex
-	next  codec.QueueOffset // behind what was popped, -1 = nothing was
-	wait  []waiting         // pops whose offset is not committed yet, oldest first
-	used  atomic.Int64      // ms
-	woken atomic.Int64      // Service.wakeUps at its last one
+	mu      sync.Mutex
+	next    codec.QueueOffset                 // behind what was popped, -1 = nothing was
+	wait    []waiting                         // pops whose offset is not committed yet, oldest first
+	used    atomic.Int64                      // ms
+	woken   atomic.Int64                      // Service.wakeUps at its last one
+	movedTo atomic.Pointer[codec.QueueOffset] // see Committed
 	// throttled means that a pop has left messages because of atLimit.
 	throttled bool
 	// unordered means that no acks of orderly pops lie ahead, which spares other pops the order table.
@@ -71,6 +72,7 @@ func (s *Service) queue(k queueKey) *queue {
 func (s *Service) lockQueue(k queueKey) *queue {
 	q := s.queue(k)
 	q.mu.Lock()
+	s.followMove(q)
 	return q
 }
 
@@ -192,6 +194,7 @@ func (s *Service) Forget(match func(topic, group string) bool) {
 	for _, q := range list {
 		q.mu.Lock()
 		q.wait, q.next = nil, -1
+		q.movedTo.Store(nil)
 		s.noteMove(q, noteDeleted)
 		q.mu.Unlock()
 	}
@@ -213,14 +216,15 @@ func (s *Service) advanceAll() {
 	s.mu.Unlock()
 	for _, q := range list {
 		q.mu.Lock()
+		s.followMove(q)
 		s.advance(q)
 		freed := q.throttled && !s.table.Load().atLimit(q, new(s.o.Settings()))
 		q.throttled = q.throttled && !freed
-		if s.noteProgress(q); len(q.wait) == 0 && !q.throttled {
-			s.mu.Lock()
+		s.noteProgress(q)
+		if s.mu.Lock(); len(q.wait) == 0 && !q.throttled && q.movedTo.Load() == nil {
 			delete(s.active, q)
-			s.mu.Unlock()
 		}
+		s.mu.Unlock()
 		if q.mu.Unlock(); freed {
 			s.wakeQueue(q.queueKey)
 		}

@@ -202,25 +202,6 @@ func (s *Service) Load() error {
 	return errors.Join(s.order.load(), s.LoadProgress())
 }
 
-// Moved tells that an operator has set a group's offset. A restart forgets the mark of a reset, so this ends all that could
-// move the offset without it. That is durable after SaveOrder.
-func (s *Service) Moved(topic, group string, queueID int32, at codec.QueueOffset) {
-	k := queueKey{topic, group, queueID}
-	defer s.wakeQueue(k)
-	if s.peekQueue(k) == nil && !s.table.Load().withKeyed(k, nil) && s.order.get(k) == nil {
-		return
-	}
-	q := s.lockQueue(k)
-	defer q.mu.Unlock()
-	if s.o.Offsets.HasReset(topic, group, queueID) {
-		s.order.clear(k)
-		s.setOffset(k, at) // a pop or ack that was under way may have moved it
-	}
-	if keyed, _ := s.checkKeyed(s.table.Load(), q, true); !keyed { // else a pop has taken the reset already
-		s.noteMove(q, noteReset)
-	}
-}
-
 func (s *Service) steady() int64 { return clock.Steady(s.o.Clock) }
 
 // Close ends the revive service and answers all that wait. The records of buffered check points are written.

@@ -22,7 +22,18 @@ func (svc *Service) Commit(c clients.Peer, h *codec.UpdateConsumerOffsetRequestH
 	} else if stale != nil {
 		return stale
 	}
-	return svc.CommitOffset(h, c.RemoteAddr())
+	before, _ := svc.o.Offsets.Query(h.ConsumerGroup, h.Topic, h.QueueID)
+	err := svc.CommitOffset(h, c.RemoteAddr())
+	if err == nil && svc.isTool(c, h.ConsumerGroup, oneway) { // a member's offset may date from before the group's pops
+		svc.o.Pop.Committed(queueOf(h), before, h.CommitOffset)
+	}
+	return err
+}
+
+// isTool reports whether a commit seems to come from no consumer.
+func (svc *Service) isTool(c clients.Peer, group string, oneway bool) bool {
+	members := svc.o.Consumers.Get(group)
+	return !oneway && c.Forwarded == 0 && (members == nil || !members.Has(c.Conn))
 }
 
 // CommitOffset stores a group's progress in a queue.
@@ -63,8 +74,7 @@ func (svc *Service) undoesReset(c clients.Peer, h *codec.UpdateConsumerOffsetReq
 	if !svc.owesResets(h.ConsumerGroup) || !svc.o.Config.Broker().UseServerSideResetOffset {
 		return false
 	}
-	members := svc.o.Consumers.Get(h.ConsumerGroup)
-	from := resets.Client{Remote: c.RemoteAddr(), Tool: !oneway && c.Forwarded == 0 && (members == nil || !members.Has(c.Conn))}
+	from := resets.Client{Remote: c.RemoteAddr(), Tool: svc.isTool(c, h.ConsumerGroup, oneway)}
 	return svc.o.Resets.Undoes(queueOf(h), from, h.CommitOffset, oneway)
 }
 

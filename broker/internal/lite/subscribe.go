@@ -66,12 +66,14 @@ func (svc *Service) Subscribe(change *body.LiteSubscription, via reactor.Conn) e
 		return err
 	}
 	first := &body.OffsetOption{Type: "OFFSET"}
+	var taken []string
 	for _, e := range evicted {
 		_, name, _ := codec.SplitLiteQueue(e.queue)
 		svc.o.Evicted(e.via, &codec.NotifyUnsubscribeLiteRequestHeader{LiteTopic: name, ConsumerGroup: g.Name, ClientID: e.id})
-		if attributes[group.LiteResetOnTakeover] == "true" {
-			err = cmp.Or(err, svc.seek(g.Name, first, e.queue))
-		}
+		taken = append(taken, e.queue)
+	}
+	if attributes[group.LiteResetOnTakeover] == "true" {
+		err = svc.seek(g.Name, first, taken...)
 	}
 	switch {
 	case change.Action == body.LitePartialRemove && attributes[group.LiteResetOnUnsubscribe] == "true":
@@ -210,6 +212,7 @@ const policyMin, policyMax = 1, 2
 
 // seek moves a group in those of the queues that exist here.
 func (svc *Service) seek(groupName string, option *body.OffsetOption, queues ...string) error {
+	replays := false
 	for _, name := range queues {
 		first, end, value := svc.o.Store.MinOffset(name, 0), svc.o.Store.MaxOffset(name, 0), codec.QueueOffset(option.Value)
 		was, known := svc.o.Offsets.Query(groupName, name, 0)
@@ -227,16 +230,22 @@ func (svc *Service) seek(groupName string, option *body.OffsetOption, queues ...
 			at = first
 		case value == policyMax:
 			at = end
+		case first <= was && was <= end:
+			continue // it goes on where it stands
 		}
-		if at = min(max(at, first), end); at == was {
+		if at = min(max(at, first), end); at == was && svc.o.Pop().Lag(name, groupName, 0).Inflight == 0 {
 			continue
 		}
 		if err := svc.o.Offsets.AssignReset(name, groupName, 0, at); err != nil {
 			return err
 		}
 		svc.o.Pop().Moved(name, groupName, 0, at)
+		replays = replays || at <= was
 	}
-	return nil
+	if !replays { // a crash that undoes these moves only repeats messages
+		return nil
+	}
+	return cmp.Or(svc.o.Pop().SaveOrder(), svc.o.Offsets.Save())
 }
 
 // expireSubscriptions forgets the clients that have stopped repeating theirs.

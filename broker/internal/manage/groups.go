@@ -34,6 +34,9 @@ func (svc *Service) DeleteGroup(name string, withOffsets bool) error {
 			return refusal.Newf(codec.RespSystemError, "%v", err)
 		}
 		svc.o.Pop.Forget(func(_, group string) bool { return group == name })
+		if err := svc.o.Pop.SaveOrder(); err != nil { // else a crash would give its acks to a new group of this name
+			return refusal.Newf(codec.RespSystemError, "%v", err)
+		}
 	}
 	if svc.o.Config.Broker().AutoDeleteUnusedStats {
 		svc.o.Stats.DeleteGroup(name)

@@ -2,6 +2,7 @@ package manage
 
 import (
 	"errors"
+	"math"
 
 	"skylark/broker/conn"
 	"skylark/broker/hold"
@@ -129,14 +130,28 @@ func (svc *Service) resetInClients(h *codec.ResetOffsetRequestHeader, t *topic.T
 // CopyOffsets gives one group the offsets of another and saves them.
 func (svc *Service) CopyOffsets(h *codec.CloneGroupOffsetRequestHeader) error {
 	topics, err := svc.CloneOffsets(h.SrcGroup, h.DestGroup, h.Topic, h.Offline)
-	if err == nil {
-		err = svc.o.Offsets.Save()
+	for _, name := range topics {
+		if offsets := svc.o.Offsets.Offsets(h.SrcGroup, name); len(offsets) > 0 && h.SrcGroup != h.DestGroup {
+			svc.movePops(name, h.DestGroup, offsets)
+		}
 	}
-	if err != nil {
+	if err = errors.Join(err, svc.o.Pop.SaveOrder(), svc.o.Offsets.Save()); err != nil {
 		return err
 	}
 	svc.o.Log.Info("offsets cloned", "from", h.SrcGroup, "group", h.DestGroup, "topics", topics)
 	return nil
+}
+
+// movePops has a group's pops go on at its new offsets, wherever they stood.
+func (svc *Service) movePops(topicName, group string, offsets map[int32]codec.QueueOffset) {
+	for _, id := range svc.o.Store.Queues(topicName) {
+		at, ok := offsets[id]
+		if !ok {
+			at = -1
+		}
+		svc.o.Pop.Committed(pop.GroupQueue{Topic: topicName, Group: group, QueueID: id}, math.MaxInt64, at)
+		svc.o.Pop.Moved(topicName, group, id, at)
+	}
 }
 
 // ConsumerOffsets returns the offsets of all groups.

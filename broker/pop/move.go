@@ -1,0 +1,54 @@
+package pop
+
+import "skylark/codec"
+
+// When an operator moves a group, all must end that could take it past the new offset: the position of its pops, its ordered
+// batch, and the chain of records that a start follows. The mark of a reset is not enough, since a restart forgets it.
+
+// Moved tells that an operator has set a group's offset. That is durable once the offsets and the order are saved.
+func (s *Service) Moved(topic, group string, queueID int32, at codec.QueueOffset) {
+	k := queueKey{topic, group, queueID}
+	defer s.wakeQueue(k)
+	if s.peekQueue(k) == nil && !s.table.Load().withKeyed(k, nil) && s.order.get(k) == nil {
+		return
+	}
+	q := s.lockQueue(k)
+	defer q.mu.Unlock()
+	if s.o.Offsets.HasReset(topic, group, queueID) {
+		s.beginAt(q, at)
+	} else if keyed, _ := s.checkKeyed(s.table.Load(), q, true); !keyed { // a pop or a pull has taken the mark already
+		q.wait, q.next = nil, -1
+		s.noteMove(q, noteReset)
+	}
+}
+
+// Committed tells that a tool has changed a group's offset without the mark of a reset. to is -1 if none is left. Committed
+// does not wait: a move back takes effect at the queue's next use, or within a tick.
+func (s *Service) Committed(gq GroupQueue, from, to codec.QueueOffset) {
+	k := queueKey{gq.Topic, gq.Group, gq.QueueID}
+	q := s.peekQueue(k)
+	if q == nil && to < from && s.order.get(k) != nil {
+		q = s.queue(k)
+	}
+	if q != nil && (to < from || q.movedTo.Load() != nil) && s.table.Load().serving.Load() {
+		q.movedTo.Store(new(to))
+		s.activate(q)
+		s.wakeQueue(k)
+	}
+}
+
+// followMove completes Committed. Called with q.mu.
+func (s *Service) followMove(q *queue) {
+	if to := q.movedTo.Swap(nil); to != nil && s.table.Load().serving.Load() {
+		s.beginAt(q, *to)
+	}
+}
+
+// beginAt sets the offset again, since a pop or an ack that was under way may have moved it. Called with q.mu.
+func (s *Service) beginAt(q *queue, at codec.QueueOffset) {
+	s.order.clear(q.queueKey)
+	if q.wait, q.next = nil, -1; at >= 0 {
+		s.setOffset(q.queueKey, at)
+	}
+	s.noteMove(q, noteReset)
+}

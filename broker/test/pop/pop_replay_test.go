@@ -1,0 +1,123 @@
+package pop_test
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	. "skylark/broker/internal/brokertest"
+	"skylark/codec"
+	"skylark/codec/body"
+)
+
+// periodicSave is longer than the time between two saves of the offsets and the order.
+const periodicSave = 6 * time.Second
+
+func runReplay(t *testing.T, name string, f func(*testing.T, *Instance)) {
+	t.Run(name, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			b := StartPopBroker(t, "enableLmq=true\nenableMultiDispatch=true\n")
+			b.CreateTopic("T", 1, 6)
+			b.CreateGroup("g", func(*body.SubscriptionGroupConfig) {})
+			f(t, b)
+		})
+	})
+}
+
+// popInScope takes "none" for a pop without order.
+func popInScope(b *Instance, scope string, n int) []Popped {
+	if scope == "none" {
+		return b.PopN("T", n, time.Hour)
+	}
+	return b.PopOrdered("", n)
+}
+
+func resetToStart(t *testing.T, b *Instance) {
+	Permitted(t, b.ResetOffset(func(h *codec.ResetOffsetRequestHeader) { h.Group, h.Timestamp = "g", 0 }))
+}
+
+var replayedMessages = []string{"a:0", "b:1", "c:2", "d:3", "e:4"}
+
+// waysBack each take group g to the start of T.
+var waysBack = map[string]func(*testing.T, *Instance){
+	"reset": resetToStart,
+	"reset that a pull hears of": func(t *testing.T, b *Instance) {
+		resetToStart(t, b)
+		b.Beat("c", Consumer(t, "g", 1, "T", "*"))
+		require.Equal(t, codec.RespPullOffsetMoved, b.PullGroup("g", "T", 0, 1).Code)
+	},
+	"clone": func(_ *testing.T, b *Instance) {
+		b.CreateGroup("src", func(*body.SubscriptionGroupConfig) {})
+		b.Commit("src", "T", 0, 0)
+		b.MustCall(codec.ReqCloneGroupOffset,
+			&codec.CloneGroupOffsetRequestHeader{SrcGroup: "src", DestGroup: "g", Topic: "T", Offline: true}, nil)
+	},
+	"commit of a tool": func(_ *testing.T, b *Instance) {
+		b.Commit("g", "T", 0, 0)
+		Elapse(periodicSave) // no commit is durable earlier
+	},
+	"new group": func(_ *testing.T, b *Instance) {
+		b.MustCall(codec.ReqDeleteSubscriptionGroup,
+			&codec.DeleteSubscriptionGroupRequestHeader{GroupName: "g", CleanOffset: true}, nil)
+	},
+	"new topic": func(_ *testing.T, b *Instance) {
+		b.MustCall(codec.ReqDeleteTopicInBroker, &codec.TopicRequestHeader{Topic: "T"}, nil)
+		b.CreateTopic("T", 1, 6)
+		b.SendKeyed(replayedMessages...)
+	},
+}
+
+func TestPopsReplayAllAfterEachWayBack(t *testing.T) {
+	for way, goBack := range waysBack {
+		for _, scope := range []string{"none", "queue", "key"} {
+			for _, then := range []string{"runs on", "is killed"} {
+				runReplay(t, way+", order "+scope+", "+then, func(t *testing.T, b *Instance) {
+					if scope == "key" {
+						b.SetOrderScope(scope)
+					}
+					b.SendKeyed(replayedMessages...)
+					for _, m := range popInScope(b, scope, 2) {
+						b.MustAck(m)
+					}
+					open := popInScope(b, scope, 2)
+					b.MustAck(open[1])
+					Elapse(periodicSave)
+					if goBack(t, b); then == "is killed" {
+						b = b.Kill()
+					}
+					b.Ack(open[0]) // only an ordered one is refused
+					var got []string
+					for _, m := range popInScope(b, scope, 9) {
+						got = append(got, m.Body)
+					}
+					require.Equal(t, []string{"0", "1", "2", "3", "4"}, got)
+				})
+			}
+		}
+	}
+}
+
+func TestLiteSeekReplaysAll(t *testing.T) {
+	for _, state := range []string{"open", "acknowledged"} {
+		runReplay(t, state, func(t *testing.T, i *Instance) {
+			typedTopic(i.Peer, t, "P", "+message.type=LITE")
+			Permitted(t, i.GroupAttribute("+lite.bind.topic", "P"))
+			b := liteBroker{i, t}
+			b.publish("a", "1")
+			b.publish("a", "2")
+			b.subscribe("c", body.LiteCompleteAdd, nil, "a")
+			if popped := b.expect("c", "1", "2"); state == "acknowledged" {
+				b.respondTo(popped, codec.ReqAckMessage)
+				Elapse(periodicSave)
+			}
+			Permitted(t, b.subscribe("d", body.LitePartialAdd, &body.OffsetOption{Type: "OFFSET"}, "a"))
+			if state == "acknowledged" {
+				b.Instance = b.Kill()
+				b.subscribe("d", body.LiteCompleteAdd, nil, "a")
+			}
+			b.expect("d", "1", "2")
+		})
+	}
+}
