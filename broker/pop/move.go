@@ -17,7 +17,9 @@ func (s *Service) Moved(topic, group string, queueID int32, at codec.QueueOffset
 	if s.o.Offsets.HasReset(topic, group, queueID) {
 		s.beginAt(q, at)
 	} else if keyed, _ := s.checkKeyed(s.table.Load(), q, true); !keyed { // a pop or a pull has taken the mark already
-		q.wait, q.next = nil, -1
+		if len(q.wait) == 0 {
+			q.next = -1
+		}
 		s.noteMove(q, noteReset)
 	}
 }

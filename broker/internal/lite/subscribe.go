@@ -222,6 +222,8 @@ func (svc *Service) seek(groupName string, option *body.OffsetOption, queues ...
 			at = value
 		case option.Type == "TIMESTAMP":
 			at = svc.o.Store.OffsetByTime(name, 0, option.Value, store.BoundaryLower)
+		case option.Type == "TAIL_N" && known && value == 0:
+			continue
 		case option.Type == "TAIL_N" && known: // as in Java, back from the group's offset
 			at = was - value
 		case option.Type == "TAIL_N":

@@ -23,7 +23,7 @@ func (svc *Service) UpdateGroups(list ...*body.SubscriptionGroupConfig) error {
 func (svc *Service) pushGroups() { svc.o.Cluster.PushGroups(svc.o.Durable.Replicated()) }
 
 // DeleteGroup removes a group with its filters and locks, and optionally its offsets.
-func (svc *Service) DeleteGroup(name string, withOffsets bool) error {
+func (svc *Service) DeleteGroup(name string, withOffsets bool) (err error) {
 	if _, err := svc.o.Groups.Delete(name); err != nil {
 		return refusal.Newf(codec.RespSystemError, "%v", err)
 	}
@@ -34,9 +34,7 @@ func (svc *Service) DeleteGroup(name string, withOffsets bool) error {
 			return refusal.Newf(codec.RespSystemError, "%v", err)
 		}
 		svc.o.Pop.Forget(func(_, group string) bool { return group == name })
-		if err := svc.o.Pop.SaveOrder(); err != nil { // else a crash would give its acks to a new group of this name
-			return refusal.Newf(codec.RespSystemError, "%v", err)
-		}
+		err = svc.o.Pop.SaveOrder() // else a crash would give its acks to a new group of this name
 	}
 	if svc.o.Config.Broker().AutoDeleteUnusedStats {
 		svc.o.Stats.DeleteGroup(name)
@@ -47,7 +45,7 @@ func (svc *Service) DeleteGroup(name string, withOffsets bool) error {
 	svc.history.Forget(history.Key{Group: name})
 	svc.o.Filters.DeleteGroup(name)
 	svc.o.Locks.DeleteGroup(name)
-	return nil
+	return err
 }
 
 // DeleteGroups is DeleteGroup for a list.

@@ -12,6 +12,7 @@ import (
 func GiveOffset(ctx context.Context, c *client.Client, addr, group, topic string, queueID int32,
 	at codec.QueueOffset) error {
 	req := codec.NewRequest(codec.ReqUpdateConsumerOffset)
+	req.Flag |= codec.FlagRelayedOneway // a consumer's progress, which unlike a tool's commit rewinds no pops
 	codec.EncodeHeader(req, &codec.UpdateConsumerOffsetRequestHeader{ConsumerGroup: group, Topic: topic, QueueID: queueID,
 		CommitOffset: at, TopicHeader: codec.TopicHeader{Logical: new(false)}})
 	_, err := c.Do(ctx, addr, req)
