@@ -85,3 +85,12 @@ func TestAHandlerWithoutMessagesIsNotBlamed(t *testing.T) {
 		require.Contains(t, diagnose(g, g, 5*time.Second, 0).Findings[0].Advice, advice)
 	}
 }
+
+func TestReportedOffsetInACompactedQueueKeepsTheLagAfterIt(t *testing.T) {
+	for reported, want := range map[int64]int64{1001: 500, 1101: 400} {
+		p := progressOf("a", insight.Queue{Delivered: 1001, End: 1501, Lag: 502}, true)
+		p.applyReport("c", &body.ConsumerRunningInfo{
+			MQTable: map[body.MessageQueue]*body.ProcessQueueInfo{p.key(): {CommitOffset: reported}}})
+		require.Equal(t, want, p.Lag)
+	}
+}

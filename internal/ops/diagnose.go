@@ -22,6 +22,7 @@ const (
 	MessagesPassedOver   Cause = "messages-passed-over"
 	SharedClientID       Cause = "shared-client-id"
 	UnownedQueue         Cause = "unowned-queue"
+	HiddenQueue          Cause = "hidden-queue"
 	RateLimited          Cause = "rate-limited"
 	StuckOrderedMessage  Cause = "stuck-ordered-message"
 	HeldLimit            Cause = "held-limit"
@@ -50,6 +51,8 @@ var explanations = map[Cause]struct{ summary, advice string }{
 		"Let the group catch up, or keep messages longer."},
 	UnownedQueue: {"A queue has no owner",
 		"Look for a frozen member, two members with one client id, or different allocation strategies."},
+	HiddenQueue: {"Unread messages lie in a queue that consumers cannot see",
+		"Raise the number of read queues until the group has finished them."},
 	RateLimited: {"A rate limit holds the group back", "Raise or remove the group attribute max.receive.rate."},
 	StuckOrderedMessage: {"An ordered message blocks its queue",
 		"Fix the handler for this message, or reset the queue's offset past it."},
@@ -198,6 +201,13 @@ func (g *Group) hasFinishedMost(q Progress) bool {
 	return q.held > 0 && 2*q.held <= q.InFlight && (q.held < defaultThreads || !g.filters(q.Topic))
 }
 
+// keepsOnePopOpen reports whether the same old message was open in both observations, while most later ones are finished.
+// A retry may only be waiting out its delay.
+func keepsOnePopOpen(was, q Progress) bool {
+	return was.firstUnacked != nil && q.firstUnacked != nil && *was.firstUnacked == *q.firstUnacked && !q.Ordered &&
+		!codec.IsRetryTopic(q.Topic) && q.LagSeconds >= skipAfter.Seconds() && 2*q.InFlight <= int64(q.Committed-*q.firstUnacked)
+}
+
 func compare(before, after *Group, storm bool) (m movement) {
 	earlier := map[body.MessageQueue]Progress{}
 	for _, q := range before.Queues {
@@ -212,6 +222,9 @@ func compare(before, after *Group, storm bool) (m movement) {
 		out := max(in-(q.Lag-was.Lag), 0)
 		m.in, m.out = m.in+in, m.out+out
 		switch {
+		case !storm && q.Lag-q.InFlight <= in && keepsOnePopOpen(was, q):
+			q.Committed = *q.firstUnacked
+			m.held = append(m.held, q)
 		case out >= was.Lag, q.firstHeld >= was.End:
 		case out == 0 && q.Owner == "" && !q.Popped && after.ownersKnown:
 			m.unowned = append(m.unowned, q)
@@ -245,6 +258,7 @@ func diagnose(before, after *Group, window time.Duration, retries int64) *Diagno
 	case d.Members == 0 && m.out == 0:
 		d.add(NoConsumer, nil, "")
 		d.addPassedOver(after)
+		d.addHidden(after)
 		d.addBlockedKeys(after, window)
 		return d
 	}
@@ -254,6 +268,7 @@ func diagnose(before, after *Group, window time.Duration, retries int64) *Diagno
 		d.add(UnequalSubscriptions, nil, "{0}", after.Conflict)
 	}
 	d.addPassedOver(after)
+	d.addHidden(after)
 	d.addSharedIDs(before, after)
 	if len(m.unowned) > 0 {
 		d.add(UnownedQueue, m.unowned, "")
@@ -267,9 +282,7 @@ func diagnose(before, after *Group, window time.Duration, retries int64) *Diagno
 	}
 	d.addBlockedKeys(after, window)
 	if len(m.held) > 0 {
-		q := m.held[0]
-		d.add(StuckMessage, m.held, "{0} holds offset {1} of queue {2} of {3} on {4}", q.Owner, q.Committed, q.Queue, q.Topic,
-			q.Broker)
+		d.addHeld(m.held)
 	}
 	if storm {
 		d.add(RetryStorm, nil, "{0} retries in the last minute", retries)
@@ -291,6 +304,23 @@ func diagnose(before, after *Group, window time.Duration, retries int64) *Diagno
 		d.add(Healthy, nil, "")
 	}
 	return d
+}
+
+func (d *Diagnosis) addHidden(g *Group) {
+	if len(g.hidden) > 0 {
+		q := g.hidden[0]
+		d.add(HiddenQueue, g.hidden, "{0} messages in queue {1} of {2} on {3}", q.Lag, q.Queue, q.Topic, q.Broker)
+	}
+}
+
+func (d *Diagnosis) addHeld(queues []Progress) {
+	if q := queues[0]; q.Popped {
+		d.add(StuckMessage, queues, "offset {0} of queue {1} of {2} on {3} is not acknowledged", q.Committed, q.Queue, q.Topic,
+			q.Broker).Summary = "One message stays unacknowledged"
+	} else {
+		d.add(StuckMessage, queues, "{0} holds offset {1} of queue {2} of {3} on {4}", q.Owner, q.Committed, q.Queue, q.Topic,
+			q.Broker)
+	}
 }
 
 func (d *Diagnosis) addStuck(queues []Progress, longest time.Duration) {

@@ -177,6 +177,9 @@ type Progress struct {
 	// ByKey is nil unless the queue is consumed in order by key.
 	ByKey *insight.KeyOrder `json:"byKey,omitempty" table:"-"`
 
+	// delivered and firstUnacked are those of insight.Queue.
+	delivered    codec.QueueOffset
+	firstUnacked *codec.QueueOffset
 	// busy says that a consumer has unfinished messages. The owner's word counts, or else the broker's.
 	busy bool
 	// firstHeld is the oldest of these, if a concurrent owner has told it.
@@ -193,7 +196,7 @@ func progressOf(broker string, q insight.Queue, knowsOwners bool) Progress {
 	p := Progress{Topic: q.Topic, Broker: broker, Queue: q.ID, Committed: q.Committed, End: q.End, Lag: q.Lag,
 		InFlight: q.Lag - q.Ready(), LagSeconds: seconds(q.LagMillis), Owner: q.Owner, Ordered: q.Ordered,
 		Popped: q.Popped, PassedOver: q.PassedOver, ByKey: q.ByKey, stalled: time.Duration(q.StalledMillis) * time.Millisecond}
-	p.busy = p.InFlight > 0
+	p.delivered, p.firstUnacked, p.busy = q.Delivered, q.FirstUnacked, p.InFlight > 0
 	p.awaited = knowsOwners && p.Ordered && p.busy && (q.FirstUnacked == nil || *q.FirstUnacked == q.Committed)
 	return p
 }
@@ -227,6 +230,7 @@ type Group struct {
 	differing   []string            // the members in Conflict; a broker up to 0.3.0 sends only the sentence
 	inRate      float64
 	sentBack    int64
+	hidden      []Progress // see insight.Group
 	ownersKnown bool
 	limits      map[string]rate.Usage // by broker
 }
@@ -246,6 +250,9 @@ func (s *Session) GetGroup(ctx context.Context, a *GroupArgs) (*Group, error) {
 		}
 		maps.Copy(subscriptions, r.Value.Subscriptions)
 		g.inRate, g.OutRate, g.sentBack = g.inRate+r.Value.InRate, g.OutRate+r.Value.Rate, g.sentBack+r.Value.SentBack
+		for _, q := range r.Value.Hidden {
+			g.hidden = append(g.hidden, progressOf(r.Broker.Name, q, false))
+		}
 		g.limits[r.Broker.Name] = rate.Usage{PerSecond: r.Value.Limit, Held: r.Value.Held, Waiting: r.Value.Waiting}
 		g.ownersKnown = g.ownersKnown || r.Value.KnowsOwners
 		if g.differing == nil {

@@ -141,7 +141,8 @@ func (p *Progress) applyReport(clientID string, info *body.ConsumerRunningInfo) 
 	}
 	// Clients tell the broker their offsets only every few seconds.
 	if ahead := min(held.CommitOffset, int64(p.End)) - int64(p.Committed); ahead > 0 && p.InFlight > 0 {
-		done := min(ahead, p.Lag) // a compacted queue has fewer messages than offsets
+		// A compacted queue has fewer messages than offsets.
+		done := min(ahead, p.Lag, p.InFlight+max(held.CommitOffset-int64(p.delivered), 0))
 		p.Committed, p.Lag, p.InFlight = p.Committed+codec.QueueOffset(ahead), p.Lag-done, max(p.InFlight-done, 0)
 		p.awaited = false
 	}

@@ -44,6 +44,8 @@ func (u unread) phrase() *phrase {
 func (sh *shrink) plan(ctx context.Context, p *Plan, action string, drain bool) error {
 	sh.s.warnf("with fewer queues, the keys of %s move and can be consumed out of order once; let its mirrors "+
 		"catch up first", sh.after.Topic)
+	// The drain also opens the queues that were only written.
+	sh.before.ReadQueueNums = max(sh.before.ReadQueueNums, sh.before.WriteQueueNums)
 	left, err := sh.unread(ctx)
 	if !drain {
 		if left.offline = nil; err == nil && left.messages > 0 {
@@ -214,6 +216,9 @@ func (sh *shrink) update(ctx context.Context, h codec.CreateTopicRequestHeader) 
 		return err
 	}
 	now := configs[0].Value
+	if max(now.ReadQueueNums, now.WriteQueueNums) > sh.before.ReadQueueNums {
+		return errorf("topic %s has gained queues meanwhile; repeat the change", h.Topic)
+	}
 	if h.Perm == sh.before.Perm {
 		h.Perm = now.Perm
 	}

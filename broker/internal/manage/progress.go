@@ -67,6 +67,22 @@ func (svc *Service) eachQueueOf(group, topic string, open unacked, ages bool, vi
 	}
 }
 
+// hiddenQueues returns insight.Group.Hidden for one topic. A queue that is no longer written counts only if the group has
+// an offset there, since it may have been removed before the group began.
+func (svc *Service) hiddenQueues(group, topic string) (list []insight.Queue) {
+	t := svc.o.Topics.Get(topic)
+	for _, id := range svc.o.Store.Queues(topic) {
+		_, began := svc.o.Offsets.Query(group, topic, id)
+		if t == nil || id < t.Config.ReadQueueNums || !began && id >= t.Config.WriteQueueNums {
+			continue
+		}
+		if q := svc.progress(pop.GroupQueue{Topic: topic, Group: group, QueueID: id}, nil, true); q.Lag > 0 {
+			list = append(list, q)
+		}
+	}
+	return list
+}
+
 // progress counts as lag every stored message that the group has not finished. Expired and compacted ones do not count.
 func (svc *Service) progress(key pop.GroupQueue, open unacked, ages bool) insight.Queue {
 	topic, group, id := key.Topic, key.Group, key.QueueID
@@ -176,6 +192,7 @@ func (svc *Service) inspectTopic(g *insight.Group, group, topic string, lastPull
 	if s := cmp.Or(svc.Subscription(group, topic), lastPulled); s != nil {
 		g.Subscriptions[topic] = insight.Subscription{Type: s.ExpressionType, Expression: s.SubString}
 	}
+	g.Hidden = append(g.Hidden, svc.hiddenQueues(group, topic)...)
 	g.InRate += svc.o.Stats.TPS(stats.TopicPutNums, topic)
 	g.Rate += svc.o.Stats.GroupTPS(group, topic)
 	if v, ok := svc.o.Stats.View(stats.SendBackNums, topic+codec.TopicGroupSeparator+group); ok {

@@ -37,6 +37,8 @@ type GroupHeader struct {
 type Group struct {
 	Config *body.SubscriptionGroupConfig `json:"config"` // nil if only offsets are left
 	Queues []Queue                       `json:"queues"`
+	// Hidden are the queues beyond readQueueNums in which the group has unfinished messages.
+	Hidden []Queue `json:"hidden,omitempty"`
 	// Pulled are the queues of the other topics in which the group has offsets, or has pulled since the broker started.
 	Pulled []PulledQueue `json:"pulled,omitempty"`
 	// Subscriptions are by topic. An offline group keeps those of its last pulls until the broker restarts.

@@ -306,6 +306,7 @@ export default {
   "{}; hides {}": '{}；将隐藏{}',
   "{}; first drains {}": '{}；先消费完{}',
   "the unread messages of {} cannot be counted; --abandon GROUP or --no-drain gives them up: {}": '无法统计 {} 的未读消息；可用 --abandon GROUP 或 --no-drain 放弃它们：{}',
+  "topic {} has gained queues meanwhile; repeat the change": '主题 {} 在此期间增加了队列；请重新执行该变更',
   "producers still send to the queues that {} is to lose, so those are still read": '生产者仍在向 {} 待移除的队列发送消息，因此这些队列仍可读',
   "topic {} has {}. Producers leave those queues, which are still read; repeat the change when the groups have caught up, or use topic update with --abandon GROUP or --no-drain": '主题 {} 还有{}。生产者将离开这些队列，它们仍可读；请在消费组追上后重试，或使用 topic update 的 --abandon GROUP 或 --no-drain',
   "another member's filter may have passed over it; to be sure: {}": '可能被其他成员的过滤条件跳过；为保险起见请运行：{}',
