@@ -315,8 +315,10 @@ func (d *Diagnosis) addHidden(g *Group) {
 
 func (d *Diagnosis) addHeld(queues []Progress) {
 	if q := queues[0]; q.Popped {
-		d.add(StuckMessage, queues, "offset {0} of queue {1} of {2} on {3} is not acknowledged", q.Committed, q.Queue, q.Topic,
-			q.Broker).Summary = "One message stays unacknowledged"
+		f := d.add(StuckMessage, queues, "offset {0} of queue {1} of {2} on {3} is not acknowledged", q.Committed, q.Queue,
+			q.Topic, q.Broker)
+		f.Summary = "One message stays unacknowledged"
+		f.Advice = "Later messages are finished. Its handler is still running, or has failed and waits for the retry."
 	} else {
 		d.add(StuckMessage, queues, "{0} holds offset {1} of queue {2} of {3} on {4}", q.Owner, q.Committed, q.Queue, q.Topic,
 			q.Broker)

@@ -150,8 +150,8 @@ func (sh *shrink) lagOf(ctx context.Context, group string, queues []Queue) (int6
 		return 0, err
 	}
 	var counted []string
-	for _, q := range g.Queues {
-		if q.Topic == sh.after.Topic && q.ID >= sh.after.ReadQueueNums {
+	for _, q := range slices.Concat(g.Queues, g.Hidden) {
+		if q.Topic == sh.after.Topic && q.ID >= sh.after.ReadQueueNums && q.ID < sh.before.ReadQueueNums {
 			lag, counted = lag+q.Lag, []string{q.Topic}
 		}
 	}

@@ -393,6 +393,8 @@ export default {
   '{0} messages in queue {1} of {2} on {3}': '{3} 上 {2} 的队列 {1} 中有 {0} 条消息',
   'One message stays unacknowledged': '一条消息一直未被确认',
   'offset {0} of queue {1} of {2} on {3} is not acknowledged': '{3} 上 {2} 的队列 {1} 的位点 {0} 尚未确认',
+  'Later messages are finished. Its handler is still running, or has failed and waits for the retry.':
+    '后面的消息已处理完。它的处理程序仍在运行，或已失败并在等待重试。',
   'One message holds the offset back': '一条消息阻止了位点前进',
   'Later messages are finished. Find out why the handler for this message does not return.': '后续消息已处理完。请查明该消息的处理函数为何没有返回。',
   '{0} messages; to recover them, run: {1}': '共 {0} 条消息；恢复命令：{1}',
