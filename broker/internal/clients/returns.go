@@ -13,6 +13,8 @@ type Peer struct {
 	reactor.Conn
 	// Forwarded is the request's local.ExtForwardedConn, or 0.
 	Forwarded uint64
+	// Slave marks a commit with which a slave passes on the progress of its consumers.
+	Slave bool
 }
 
 type returnKey struct {

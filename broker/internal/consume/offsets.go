@@ -24,7 +24,7 @@ func (svc *Service) Commit(c clients.Peer, h *codec.UpdateConsumerOffsetRequestH
 	}
 	before, _ := svc.o.Offsets.Query(h.ConsumerGroup, h.Topic, h.QueueID)
 	err := svc.CommitOffset(h, c.RemoteAddr())
-	if err == nil && svc.isTool(c, h.ConsumerGroup, oneway) { // a member's offset may date from before the group's pops
+	if err == nil && !c.Slave && svc.isTool(c, h.ConsumerGroup, oneway) { // a consumer's offset may be older than the pops
 		svc.o.Pop.Committed(queueOf(h), before, h.CommitOffset)
 	}
 	return err

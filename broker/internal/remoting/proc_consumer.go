@@ -10,6 +10,7 @@ import (
 	"skylark/broker/statictopic"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/shared/tablesync"
 	"skylark/reactor/rpc"
 )
 
@@ -49,6 +50,7 @@ func (p *consumerProcessor) commit(r *rpc.Request, h *codec.UpdateConsumerOffset
 	// Apache's Go client does not mark its one-way requests.
 	oneway := sentOneway(r) || r.Cmd.Language == codec.LanguageGo && r.Cmd.Version < codec.Version500
 	c := peerOf(r)
+	c.Slave = r.Cmd.Get(tablesync.ExtFromSlave) != ""
 	commit := func(h *codec.UpdateConsumerOffsetRequestHeader) error { return p.consume.Commit(c, h, oneway) }
 	if resp, ok := p.static.serve(r, &h.TopicHeader, h.Topic, h.QueueID, func(q *statictopic.Queue) response {
 		return result(p.static.Commit(q, *h, commit))

@@ -10,6 +10,7 @@ import (
 	. "skylark/broker/internal/brokertest"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/shared/tablesync"
 )
 
 // periodicSave is longer than the time between two saves of the offsets and the order.
@@ -45,7 +46,7 @@ var waysBack = map[string]func(*testing.T, *Instance){
 	"reset": resetToStart,
 	"reset that a pull hears of": func(t *testing.T, b *Instance) {
 		resetToStart(t, b)
-		b.Beat("c", Consumer(t, "g", 1, "T", "*"))
+		b.Beat("c", Consumer(t, "g", 1, "T *"))
 		require.Equal(t, codec.RespPullOffsetMoved, b.PullGroup("g", "T", 0, 1).Code)
 	},
 	"clone": func(_ *testing.T, b *Instance) {
@@ -96,6 +97,24 @@ func TestPopsReplayAllAfterEachWayBack(t *testing.T) {
 				})
 			}
 		}
+	}
+}
+
+func TestLateCommitsRewindNoPops(t *testing.T) {
+	for _, sender := range []string{"member", "slave"} {
+		runReplay(t, sender, func(t *testing.T, b *Instance) {
+			b.SendKeyed(replayedMessages...)
+			b.PopN("T", 4, time.Hour)
+			commit := Request(codec.ReqUpdateConsumerOffset,
+				&codec.UpdateConsumerOffsetRequestHeader{ConsumerGroup: "g", Topic: "T", CommitOffset: 1}, nil)
+			if sender == "slave" {
+				commit.SetBool(tablesync.ExtFromSlave, true)
+			} else {
+				b.Beat("c", Consumer(t, "g", 1, "T *"))
+			}
+			Permitted(t, b.Do(commit))
+			require.Len(t, b.PopN("T", 9, time.Hour), 1)
+		})
 	}
 }
 
