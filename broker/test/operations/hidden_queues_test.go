@@ -60,7 +60,6 @@ func TestDiagnosisShowsAQueueThatWasRemovedUnread(t *testing.T) {
 
 func TestDiagnosisNamesAPoppedMessageThatStaysOpen(t *testing.T) {
 	someMessages(t, 30, func(f *fleet) {
-		Elapse(time.Second)
 		for i, m := range f.a.PopN("T", 30, time.Hour) {
 			if i != 7 {
 				f.a.MustAck(m)

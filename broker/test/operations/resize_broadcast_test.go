@@ -3,6 +3,7 @@ package operations_test
 import (
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -62,6 +63,7 @@ func someMessages(t *testing.T, count int64, test func(*fleet)) {
 		for range count {
 			f.a.MustSend("T", 1, "", "x")
 		}
+		synctest.Wait() // until they are in the queue
 		test(f)
 	})
 }
