@@ -14,7 +14,8 @@ import (
 	"skylark/reactor"
 )
 
-// The broker asks a consumer for a Report when a pull needs a fact that no heartbeat has brought: its filter, or its start.
+// The broker asks a consumer for a Report when a request needs a fact that no heartbeat has brought: its filter, its start,
+// or its limit of retries.
 //
 // Apache's Java and Go SDKs always answer, so their silence only means that they are slow. It must never make a broadcaster
 // skip messages. Other programs may ignore the question, and must be served all the same.
@@ -70,7 +71,7 @@ func choosesOffsets(members *conn.Consumers, c reactor.Conn) bool {
 type Asker func(c reactor.Conn, group, clientID string, timeout time.Duration,
 	done func(info *body.ConsumerRunningInfo, timedOut bool))
 
-// Question describes the pull that needs a Report.
+// Question describes the pull or pop that needs a Report.
 type Question struct {
 	Conn         reactor.Conn
 	Group, Topic string
@@ -235,6 +236,7 @@ func (rs *reports) settle(r *report, answer Report, awaited bool, now int64) (an
 		}
 	}
 	answer.Sub = cmp.Or(answer.Sub, r.Sub) // an earlier one still holds for its version
+	answer.RetryLimit = cmp.Or(answer.RetryLimit, r.RetryLimit)
 	// The first answer counts, since a push consumer stores the offset to which it is led.
 	if len(answer.Stored) == 0 || len(r.Stored) >= maxUnread {
 		answer.Stored = r.Stored

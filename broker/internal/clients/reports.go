@@ -26,6 +26,8 @@ const (
 	maxPullAgeMillis = 40_000
 	// maxPauseMillis is how long a client may stand still between two readings of its clock.
 	maxPauseMillis = 2000
+	// DefaultRetryLimit is the maxReconsumeTimes of a push consumer that has not set it.
+	DefaultRetryLimit = 16
 )
 
 // Report is what a client has answered about one of its subscriptions.
@@ -36,6 +38,8 @@ type Report struct {
 	Started int64
 	// Subscribed takes its place for a broadcasting lite pull consumer.
 	Subscribed int64
+	// RetryLimit is the consumer's maxReconsumeTimes, but at least 1. It is 0 until the client has answered.
+	RetryLimit int32
 	// Stored has the offset that it had stored for each queue when it first named that, or -1.
 	Stored map[int32]codec.QueueOffset
 	// Unread has the queues from which it has got no message since it took them. It is true for those that it took at
@@ -56,7 +60,10 @@ type Report struct {
 // readReport leaves out what differs between topics if the report is shared.
 func (svc *Service) readReport(info *body.ConsumerRunningInfo, asked Question, shared bool) Report {
 	r := Report{Unread: map[int32]bool{}, Stored: map[int32]codec.QueueOffset{}, partial: shared}
-	r.Declined = len(info.SubscriptionSet) == 0
+	r.Declined, r.RetryLimit = len(info.SubscriptionSet) == 0, DefaultRetryLimit
+	if n, err := strconv.ParseInt(info.Properties["maxReconsumeTimes"], 10, 32); err == nil && n != -1 {
+		r.RetryLimit = max(int32(n), 1)
+	}
 	var version int64
 	for _, sd := range info.SubscriptionSet {
 		if !shared && sd != nil && sd.Topic == asked.Topic && sd.SubVersion >= asked.Version &&

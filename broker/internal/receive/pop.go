@@ -73,6 +73,8 @@ type poll struct {
 	deadline int64 // steady ms
 	bytes    int   // of memory while it waits
 
+	pollsLikePush bool // see pushPollMillis
+
 	lineDeadline int64        // steady ms; ends the wait for a rate limit
 	ticket       *rate.Ticket // of that wait
 
@@ -154,7 +156,7 @@ func (svc *Service) newPoll(h *codec.PopMessageRequestHeader, c reactor.Conn, ca
 		return nil, refusal.Newf(codec.RespInvalidParameter,
 			"group %q cannot pop: with a slash in its name it can have no topics for retries and dead letters", g.Name)
 	}
-	q := &poll{svc: svc, conn: c, done: done, topic: t, group: g, caller: caller,
+	q := &poll{svc: svc, conn: c, done: done, topic: t, group: g, caller: caller, pollsLikePush: h.PollTime == pushPollMillis,
 		bytes:    consume.ParkedBytes(len(h.AttemptID)+len(h.LiteClient), len(h.Exp)),
 		deadline: popDeadline(min(born, now), h.PollTime) - now + clock.Steady(svc.o.Clock),
 		req: pop.Request{Topic: t.Name, Group: g.Name, AttemptID: h.AttemptID, QueueID: max(h.QueueID, -1),
@@ -263,9 +265,8 @@ func (q *poll) serve(last bool, grant *rate.Grant) {
 	case err != nil:
 		q.done(Result{}, popError(err))
 	case resp.Count > 0:
-		q.hideLastAttempts(resp)
 		q.count(resp, began)
-		q.replyConfirmed(resp)
+		q.replyFound(resp)
 		if resp.More {
 			q.wakeNext()
 		}

@@ -12,6 +12,7 @@ import (
 
 	"skylark/broker/conn"
 	"skylark/broker/group"
+	"skylark/broker/internal/clients"
 	"skylark/broker/internal/delivery"
 	"skylark/broker/internal/durable"
 	"skylark/broker/internal/lite"
@@ -50,8 +51,11 @@ type Options struct {
 	Offsets       *offset.Manager
 	Consumers     *conn.ConsumerManager
 	Subscriptions *conn.SubscriptionCache
-	Clients       interface{ ForgetIfClosed(c reactor.Conn) }
-	Delivery      interface {
+	Clients       interface {
+		ForgetIfClosed(c reactor.Conn)
+		Ask(q clients.Question, done func()) bool
+	}
+	Delivery interface {
 		Engines() *delivery.Engines
 		Forward(m *codec.Message, topic string, source codec.PhyOffset) (store.PutResult, bool)
 		RewriteTimed(m *codec.Message) (store.PutStatus, error)

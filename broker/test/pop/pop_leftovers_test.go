@@ -54,23 +54,68 @@ func TestLitePullConsumerGetsTheRetriesOfPop(t *testing.T) {
 	})
 }
 
-func TestMessageThatAPopPushConsumerAlwaysFailsBecomesADeadLetter(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		b := StartPopBroker(t, "")
-		Permitted(t, b.Do(SendWith("T", []byte("bad"), func(h *codec.SendMessageHeader) {
-			h.BornTimestamp = time.Now().Add(-5 * time.Hour).UnixMilli()
-		})))
-		for range 17 {
-			Elapse(3 * time.Second)
-			b.Beat("c", Consumer(t, "g", 1, "T *", codec.RetryTopic("g")+" *"))
-			got := b.PopN("T", 1, time.Minute)
-			if require.Len(t, got, 1); got[0].Reconsume >= 16 { // as the client does
-				b.MustAck(got[0])
-			} else {
-				b.Change(got[0], 0)
-			}
+// dialPopPush connects Java's push consumer, which reports maxReconsumeTimes. With "" it answers no question.
+func dialPopPush(t *testing.T, b *Instance, maxReconsumeTimes string) *Peer {
+	info, err := body.Encode(&body.ConsumerRunningInfo{Properties: map[string]string{"maxReconsumeTimes": maxReconsumeTimes}})
+	require.NoError(t, err)
+	c := b.Dial()
+	c.Serve = func(req *codec.Command) *codec.Command {
+		if req.Code != codec.ReqGetConsumerRunningInfo || maxReconsumeTimes == "" {
+			return nil
 		}
-		Elapse(3 * time.Second)
-		require.Equal(t, []string{"bad"}, b.DeadLetters("g"))
-	})
+		resp := codec.NewResponse(req, codec.RespSuccess, "")
+		resp.Body = info
+		return resp
+	}
+	return c
+}
+
+func TestMessageThatAPopPushConsumerAlwaysFailsBecomesADeadLetter(t *testing.T) {
+	type consumer struct {
+		reports      string
+		limit        int32 // from which on it acknowledges an old message that has failed
+		sdk, unnamed bool  // what its heartbeat shows, and whether that is still to come
+	}
+	f := func(name string, age time.Duration, c consumer, mostShown int32) {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				b := StartPopBroker(t, "")
+				Permitted(t, b.Do(SendWith("T", []byte("bad"), func(h *codec.SendMessageHeader) {
+					h.BornTimestamp = time.Now().Add(-age).UnixMilli()
+				})))
+				hb := Heartbeat("c", Consumer(t, "g", 1, "T *", codec.RetryTopic("g")+" *"))
+				if c.sdk {
+					hb.ProducerDataSet = []*body.ProducerData{{GroupName: codec.InnerProducerGroup}}
+				}
+				p := dialPopPush(t, b, c.reports)
+				for failures := range int32(17) {
+					if Elapse(3 * time.Second); c.unnamed {
+						p = dialPopPush(t, b, c.reports)
+					} else {
+						Permitted(t, p.TryBeat(hb))
+					}
+					got, _ := PopAnswer(t, p.Do(PopRequest("T", -1, 1, time.Minute, 15*time.Second, nil)))
+					require.Len(t, got, 1)
+					if got[0].Reconsume >= c.limit && age > 4*time.Hour {
+						b.MustAck(got[0])
+					} else {
+						b.Change(got[0], 0)
+					}
+					require.Equal(t, min(failures, mostShown), got[0].Reconsume)
+				}
+				Elapse(3 * time.Second)
+				require.Equal(t, []string{"bad"}, b.DeadLetters("g"))
+			})
+		})
+	}
+	const old = 5 * time.Hour
+	f("default limit", old, consumer{reports: "-1", limit: 16, sdk: true}, 15)
+	f("lower limit", old, consumer{reports: "3", limit: 3, sdk: true}, 2)
+	f("lowest limit", old, consumer{reports: "1", limit: 1, sdk: true}, 0)
+	f("higher limit", old, consumer{reports: "100", limit: 100, sdk: true}, 16)
+	f("young message", time.Hour, consumer{reports: "3", limit: 3, sdk: true}, 16)
+	f("before the heartbeat", old, consumer{reports: "3", limit: 3, unnamed: true}, 2)
+	f("slow SDK", old, consumer{limit: 3, sdk: true}, 0)
+	f("slow before the heartbeat", old, consumer{limit: 3, unnamed: true}, 0)
+	f("other program", old, consumer{limit: 16}, 15)
 }
