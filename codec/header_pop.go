@@ -17,6 +17,8 @@ type PopMessageRequestHeader struct {
 	AttemptID     string `ext:"attemptId"`
 	// LiteClient makes it a pop of that client's lite topics. Java has POP_LITE_MESSAGE for that.
 	LiteClient string `ext:"skylarkLiteClient"`
+	// OneKey asks for the messages of a single key, if the group orders by key.
+	OneKey *bool `ext:"skylarkOneKey"`
 }
 
 // Values of PopMessageRequestHeader.InitMode (Java ConsumeInitMode): where a new group begins.

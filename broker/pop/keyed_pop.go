@@ -53,7 +53,9 @@ func (s *Service) pickKeyed(resp *Response, set *Settings, q *queue, next codec.
 		resp.table.withKeyed(q.queueKey, func(k *keyorder.Queue) {
 			if next = k.Next; resp.repeated {
 				offsets = k.HeldBy(resp.req.AttemptID)
-			} else if offsets, alone = k.Pick(resp.room(), s.steady(), resp.retryLimit); resp.table.isFull(k, set) {
+				return
+			}
+			if offsets, alone = k.Pick(resp.room(), s.steady(), resp.retryLimit, resp.req.OneKey); resp.table.isFull(k, set) {
 				room = 0
 			} else if set.MaxHeld > 0 {
 				room = min(room, set.MaxHeld-k.Held())

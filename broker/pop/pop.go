@@ -30,6 +30,8 @@ type Request struct {
 	Lite iter.Seq[string]
 	// ByPriority reads the queues in the order of Settings.HighestFirst.
 	ByPriority bool
+	// OneKey limits the response to one key if the group orders by key, for a consumer that works through it in sequence.
+	OneKey bool
 	// MaxNew, if not 0, lowers MaxMsgs unless the request repeats an orderly attempt.
 	MaxNew int
 }

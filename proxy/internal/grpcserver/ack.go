@@ -18,13 +18,13 @@ import (
 var errExpired = refuse(v2.Code_INVALID_RECEIPT_HANDLE, "receipt_handle is expired")
 
 // claim resolves a client's receipt, which renewals may have replaced. The caller passes the outcome of its request to the
-// lease's finish.
+// lease's finish. An ordered receipt is valid until its message is delivered again, whichever proxy has renewed it.
 func (s *Server) claim(c *call, topic, group, handle string) (d delivery, l *lease, err error) {
 	d = delivery{topic: topic, group: group}
 	if d.receipt, err = parseReceipt(handle); err != nil {
 		return d, nil, err
 	}
-	if l = s.suspendLease(c, &d); d.visibleAt() <= time.Now().UnixMilli() {
+	if l = s.suspendLease(c, &d); !d.Orderly() && d.visibleAt() <= time.Now().UnixMilli() {
 		err = errExpired
 	}
 	return d, l, err

@@ -164,12 +164,7 @@ func (cl *client) leave(a attempt) {
 	cl.registering.Lock()
 	cl.closeSession()
 	cl.registering.Unlock()
-	fanout.Each(cl.leases.close(), maxParallel, func(l *lease) {
-		if d, wasActive := l.suspend(); wasActive {
-			s.release(l.origin, &d, s.cfg.InvisibleTimeMillisWhenClear, a)
-		}
-		l.finish(nil)
-	})
+	s.releaseAll(cl.leases.close(), a)
 }
 
 // expireClients ends the clients that have no stream, and are silent or disconnected. Pings find the dead among the others.
@@ -178,7 +173,13 @@ func (s *Server) expireClients() {
 	now := time.Now()
 	s.clients.mu.Lock()
 	for _, cl := range s.clients.byKey {
-		if cl.stream.Load() == nil && (cl.conn.closed.Load() || now.After(cl.expires)) && s.draining.Err() == nil {
+		if cl.stream.Load() != nil || s.draining.Err() != nil {
+			continue
+		}
+		if last := now.Add(cl.leases.grace()); cl.conn.closed.Load() && last.Before(cl.expires) {
+			cl.expires = last
+		}
+		if !now.Before(cl.expires) {
 			cl.remove()
 			gone = append(gone, cl)
 		}

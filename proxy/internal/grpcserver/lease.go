@@ -2,7 +2,9 @@ package grpcserver
 
 import (
 	"context"
+	"maps"
 	"math"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -26,7 +28,8 @@ type lease struct {
 	origin    *backend.Call
 	first     delivery // as the client knows it
 	since     time.Time
-	retries   int32 // of the message
+	attemptID string // of an unordered receive
+	retries   int32  // of the message
 	visibleAt atomic.Int64
 
 	mu        sync.Mutex // held during a renewal; taken before the table's
@@ -39,9 +42,12 @@ type lease struct {
 type leaseTable struct {
 	total *atomic.Int64 // of all clients
 
-	mu     sync.Mutex
-	byKey  map[delivery]*lease
-	closed bool
+	mu    sync.Mutex
+	byKey map[delivery]*lease
+	// byAttempt has the unordered responses that may not have reached the client. Brokers repeat the ordered ones.
+	byAttempt map[string][]*lease
+	keyed     bool // its group orders by key
+	closed    bool
 }
 
 func (t *leaseTable) checkRoom() error {
@@ -62,29 +68,51 @@ func (t *leaseTable) add(origin *backend.Call, r *receiver, messages []outgoing)
 		return refuse(v2.Code_MESSAGE_NOT_FOUND, "the client has left")
 	}
 	if t.byKey == nil {
-		t.byKey = map[delivery]*lease{}
+		t.byKey, t.byAttempt = map[delivery]*lease{}, map[string][]*lease{}
 	}
 	before := len(t.byKey)
+	t.keyed = r.byKey
 	for i := range messages {
 		m := &messages[i]
 		l := &lease{table: t, origin: origin, first: r.delivery(m), since: now, retries: m.ReconsumeTimes, current: m.receipt}
 		l.visibleAt.Store(m.receipt.visibleAt())
-		t.byKey[l.first] = l
+		if t.byKey[l.first] = l; !r.header.Order && r.header.AttemptID != "" {
+			l.attemptID = r.header.AttemptID
+			t.byAttempt[l.attemptID] = append(t.byAttempt[l.attemptID], l)
+		}
 	}
 	t.total.Add(int64(len(t.byKey) - before))
 	return nil
 }
 
-// appendDue appends the leases whose messages become visible by a time in ms.
-func (t *leaseTable) appendDue(dst []*lease, by int64) []*lease {
+// takeAttempt returns the leases of a response that was lost, which is why the client repeats its attempt id.
+func (t *leaseTable) takeAttempt(id string) []*lease {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	defer delete(t.byAttempt, id)
+	return t.byAttempt[id]
+}
+
+// grace is how long the leases outlast their connection. A consumer that lives goes on with the keys that it has.
+func (t *leaseTable) grace() time.Duration {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.keyed && len(t.byKey) > 0 {
+		return reconnectGrace
+	}
+	return 0
+}
+
+// due returns the leases whose messages become visible by a time in ms, or by orderedBy if they are ordered.
+func (t *leaseTable) due(by, orderedBy int64) (list []*lease) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, l := range t.byKey {
-		if l.visibleAt.Load() <= by {
-			dst = append(dst, l)
+		if at := l.visibleAt.Load(); at <= by || l.first.Orderly() && at <= orderedBy {
+			list = append(list, l)
 		}
 	}
-	return dst
+	return list
 }
 
 // close refuses further leases and returns the present ones.
@@ -92,12 +120,13 @@ func (t *leaseTable) close() []*lease {
 	t.mu.Lock()
 	t.closed = true
 	t.mu.Unlock()
-	return t.appendDue(nil, math.MaxInt64)
+	return t.due(math.MaxInt64, 0)
 }
 
-func (t *leaseTable) forgetUnrenewed() {
+// forgetPortable closes the table, and drops the leases of messages that the client can acknowledge through another proxy.
+func (t *leaseTable) forgetPortable() {
 	for _, l := range t.close() {
-		if l.visibleAt.Load() == l.first.visibleAt() {
+		if l.first.Orderly() || l.visibleAt.Load() == l.first.visibleAt() {
 			l.finish(nil)
 		}
 	}
@@ -138,25 +167,37 @@ func (l *lease) finish(err error) {
 	t := l.table
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.byKey[l.first] == l {
+	if delete(t.byAttempt, l.attemptID); t.byKey[l.first] == l {
 		delete(t.byKey, l.first)
 		t.total.Add(-1)
 	}
 }
 
+// renewLeases renews ordered messages at half time already, so that they outlast a failover or a stop of this proxy. A broker
+// that does not answer holds up the others for one renewTimeout.
 func (s *Server) renewLeases() {
 	if s.leases.Load() == 0 {
 		return
 	}
-	var due []*lease
-	by := time.Now().Add(millis(s.cfg.RenewAheadTimeMillis)).UnixMilli()
+	due, now := map[string][]*lease{}, time.Now()
+	by, orderedBy := now.Add(millis(s.cfg.RenewAheadTimeMillis)), now.Add(millis(s.cfg.DefaultInvisibleTimeMills/2))
 	for _, cl := range s.clients.all() {
-		due = cl.leases.appendDue(due, by)
+		for _, l := range cl.leases.due(by.UnixMilli(), orderedBy.UnixMilli()) {
+			due[l.first.Broker] = append(due[l.first.Broker], l)
+		}
 	}
-	fanout.Each(due, maxParallel, s.renew)
+	fanout.Each(slices.Collect(maps.Values(due)), len(due), func(ofBroker []*lease) {
+		var silent atomic.Bool
+		fanout.Each(ofBroker, maxParallel, func(l *lease) {
+			if !silent.Load() && !s.renew(l, by.UnixMilli()) {
+				silent.Store(true)
+			}
+		})
+	})
 }
 
-func (s *Server) renew(l *lease) {
+// renew reports whether it ended in time. A failure counts if the message becomes visible by a time in ms.
+func (s *Server) renew(l *lease, by int64) (inTime bool) {
 	ctx, cancel := context.WithTimeout(s.running, renewTimeout)
 	defer cancel()
 	l.mu.Lock()
@@ -175,19 +216,31 @@ func (s *Server) renew(l *lease) {
 		// Unlike Java's, the period does not grow, so messages return sooner after a crash of the proxy.
 		if err := s.changeInvisible(ctx, l.origin, &d, s.cfg.DefaultInvisibleTimeMills, nil); err != nil {
 			s.o.Log.Debug("invisible time not renewed", "topic", d.topic, "group", d.group, "error", err)
-			l.failures++
-			l.finish(err)
-			return
+			if l.finish(err); d.visibleAt() <= by {
+				l.failures++
+			}
+			break
 		}
 		l.current, l.failures = d.receipt, 0
 		l.visibleAt.Store(d.visibleAt())
 	}
+	return ctx.Err() == nil
 }
 
 // attempt says whether a delivery counts as an attempt.
 type attempt bool
 
 const failed, notTried attempt = false, true
+
+// releaseAll ends leases, and makes their messages visible soon unless the client has tried to settle them.
+func (s *Server) releaseAll(leases []*lease, a attempt) {
+	fanout.Each(leases, maxParallel, func(l *lease) {
+		if d, wasActive := l.suspend(); wasActive {
+			s.release(l.origin, &d, s.cfg.InvisibleTimeMillisWhenClear, a)
+		}
+		l.finish(nil)
+	})
+}
 
 // release makes a message visible after some ms. If that fails, it becomes visible when its receipt expires.
 func (s *Server) release(origin *backend.Call, d *delivery, after int64, a attempt) {

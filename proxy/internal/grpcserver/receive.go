@@ -12,6 +12,7 @@ import (
 	v2 "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"skylark/broker/group"
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/fanout"
@@ -38,6 +39,7 @@ type receiver struct {
 	tags       []string
 	maxRetries int32
 	traced     bool
+	byKey      bool    // its group has order.scope=key
 	client     *client // for which the messages are renewed, or nil
 }
 
@@ -121,20 +123,27 @@ func (s *Server) newReceiver(c *call, req *v2.ReceiveMessageRequest) (*receiver,
 	if err != nil {
 		return nil, err
 	}
-	r.tags, r.maxRetries, r.traced = sub.TagsSet, g.RetryMaxTimes, t.Traced
+	r.tags, r.maxRetries, r.traced, r.byKey = sub.TagsSet, g.RetryMaxTimes, t.Traced, ordersByKey(g)
 	r.header = codec.PopMessageRequestHeader{ConsumerGroup: group, Topic: topic, QueueID: -1, InvisibleTime: invisible,
 		MaxMsgNums: min(req.BatchSize, maxReceived), PollTime: wait, BornTime: time.Now().UnixMilli(),
 		InitMode: codec.ConsumeInitModeMax, ExpType: sub.ExpressionType, Exp: sub.SubString, Order: g.ConsumeMessageOrderly,
 		AttemptID: req.GetAttemptId()}
 	if isLite(g) {
 		r.header.LiteClient, r.header.Order = c.key.id, true
+	} else if req.AutoRenew && r.header.Order { // a push consumer retries a message before it takes the next one of its response
+		r.header.OneKey = new(true)
 	}
 	if renew {
 		if r.client, err = s.client(c); err == nil {
+			s.releaseAll(r.client.leases.takeAttempt(r.header.AttemptID), notTried)
 			err = r.client.leases.checkRoom()
 		}
 	}
 	return r, err
+}
+
+func ordersByKey(g *body.SubscriptionGroupConfig) bool {
+	return g.ConsumeMessageOrderly && g.Attributes[group.OrderScope] == "key"
 }
 
 func subscription(topic string, f *v2.FilterExpression) (*body.SubscriptionData, error) {

@@ -189,7 +189,7 @@ func (s *Server) Close(ctx context.Context) {
 	s.drain()
 	s.tasks.Wait()
 	fanout.Each(s.clients.all(), maxParallel, func(cl *client) {
-		cl.leases.forgetUnrenewed() // the client can still acknowledge these through another proxy
+		cl.leases.forgetPortable()
 		cl.leave(notTried)
 	})
 	s.traces.flush(s.running, true)

@@ -7,7 +7,7 @@ import (
 	rmq "github.com/apache/rocketmq-clients/golang/v5"
 )
 
-// TestOrderByKey holds one key of a single queue, while a push consumer finishes another.
+// TestOrderByKey holds one key of a single queue, while a push consumer fails a second and finishes a third.
 func TestOrderByKey(t *testing.T) {
 	s := begin(t, "keyed")
 	send := func(text string) { s.send(text, func(m *rmq.Message) { m.SetMessageGroup(text[:1]) }) }
@@ -20,7 +20,7 @@ func TestOrderByKey(t *testing.T) {
 			t.Fatalf("a1 did not arrive; last error: %v", err)
 		}
 	}
-	for _, text := range []string{"a2", "b1", "b2"} {
+	for _, text := range []string{"a2", poison, "b1", "b2"} {
 		send(text)
 	}
 	expect := s.push(1)

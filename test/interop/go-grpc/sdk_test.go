@@ -104,13 +104,16 @@ func (s *scenario) expectAt(c rmq.SimpleConsumer, want ...string) {
 	}
 }
 
+// poison is a body that push consumers never accept.
+const poison = "poison"
+
 // listen starts a push consumer that refuses attempts before the given one, and returns the bodies that it accepts.
 func (s *scenario) listen(attempt int32) <-chan string {
 	accepted := make(chan string, 100)
 	c, err := rmq.NewPushConsumer(s.config, rmq.WithPushAwaitDuration(10*time.Second),
 		rmq.WithPushSubscriptionExpressions(map[string]*rmq.FilterExpression{s.topic: rmq.SUB_ALL}),
 		rmq.WithPushMessageListener(&rmq.FuncMessageListener{Consume: func(m *rmq.MessageView) rmq.ConsumerResult {
-			if m.GetDeliveryAttempt() < attempt {
+			if m.GetDeliveryAttempt() < attempt || string(m.GetBody()) == poison {
 				return rmq.FAILURE
 			}
 			accepted <- string(m.GetBody())

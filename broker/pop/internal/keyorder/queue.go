@@ -166,12 +166,12 @@ func (q *Queue) Expire(now int64) (ready, locked int) {
 }
 
 // Pick lists the n oldest messages of the keys that are free. Any start of that list may be delivered. A key that keeps
-// coming back goes alone, because the consumer that it stops would never come to the others.
-func (q *Queue) Pick(n int, now int64, retries int32) (offsets []codec.QueueOffset, alone bool) {
+// coming back goes alone, because the consumer that it stops would never come to the others. With oneKey, every key does.
+func (q *Queue) Pick(n int, now int64, retries int32, oneKey bool) (offsets []codec.QueueOffset, alone bool) {
 	if ready, _ := q.Expire(now); ready == 0 {
 		return nil, false
 	}
-	alone = q.ready[0].isSuspect(retries)
+	alone = oneKey || q.ready[0].isSuspect(retries)
 	candidates := append(make([]*Message, 0, 64), q.ready[0])
 	for offsets = make([]codec.QueueOffset, 0, n); len(offsets) < n && len(candidates) > 0; {
 		best := 0

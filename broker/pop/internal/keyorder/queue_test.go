@@ -83,7 +83,7 @@ func TestQueueFollowsTheModel(t *testing.T) {
 			switch step, n := random.IntN(10), 1+random.IntN(6); {
 			case step < 2:
 				c = Change{Op: Deliver, Time: now, Attempt: AttemptOf(fmt.Sprint(now))}
-				c.Offsets, _ = q.Pick(n, now, 16)
+				c.Offsets, _ = q.Pick(n, now, 16, false)
 				require.Equal(t, all.pick(n, now), c.Offsets, "seed %d", seed)
 				all.deliver(c.Offsets, until)
 			case step < 4 && len(open) > 0:
@@ -130,7 +130,7 @@ func FuzzQueue(f *testing.F) {
 		}
 		q = q.Apply(&c, q.Last+1, 0)
 		for range q.Len() {
-			picked, _ := q.Pick(2, math.MaxInt64, 1)
+			picked, _ := q.Pick(2, math.MaxInt64, 1, false)
 			q = q.Apply(&Change{Op: Ack, Previous: q.Last, Finished: picked}, q.Last+1, 0)
 		}
 		require.Zero(t, q.Len()+q.Held()+q.keys.size+len(q.attempts))

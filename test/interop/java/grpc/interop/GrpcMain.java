@@ -279,10 +279,15 @@ public final class GrpcMain {
         SimpleConsumer c = s.simple(FilterExpression.SUB_ALL);
         p.send(s.message("a1").setMessageGroup("a").build());
         MessageView held = one(c, Duration.ofMinutes(5));
-        for (String body : List.of("a2", "b1", "b2"))
+        for (String body : List.of("a2", "poison", "b1", "b2"))
             p.send(s.message(body).setMessageGroup(body.substring(0, 1)).build());
         List<String> got = Collections.synchronizedList(new ArrayList<>());
-        s.push(m -> got.add(text(m) + "/" + m.getDeliveryAttempt()) ? ConsumeResult.SUCCESS : null);
+        s.push(
+                m -> {
+                    if (text(m).equals("poison")) return ConsumeResult.FAILURE;
+                    got.add(text(m) + "/" + m.getDeliveryAttempt());
+                    return ConsumeResult.SUCCESS;
+                });
         until(60000, "the other key", () -> got.size() >= 2);
         c.changeInvisibleDuration(held, Duration.ofSeconds(1));
         until(60000, "the held key", () -> got.size() >= 4);

@@ -1,0 +1,89 @@
+package pop_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	v2 "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
+	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	. "skylark/broker/internal/brokertest"
+	"skylark/codec"
+	"skylark/codec/body"
+)
+
+// startKeyed gives the ordered group G messages whose key is their first letter.
+func startKeyed(t *testing.T, scope, messages string, settings ...string) *Instance {
+	t.Parallel()
+	b := StartGRPC(t, "", settings...)
+	b.CreateGroup("G", func(g *body.SubscriptionGroupConfig) {
+		g.ConsumeMessageOrderly, g.Attributes = true, map[string]string{"+order.scope": scope}
+	})
+	b.Commit("G", "T", 0, 0)
+	list := strings.Fields(messages)
+	for _, text := range list {
+		b.MustSend("T", 0, codec.PropShardingKey+"\x01"+text[:1], text)
+	}
+	b.WaitQueue("T", 0, len(list))
+	return b
+}
+
+// The SDKs' FIFO push consumers work through a response in sequence, and retry a failed message locally.
+func TestPushConsumerGetsOneKeyInEachResponse(t *testing.T) {
+	f := func(name, scope string, alter func(*v2.ReceiveMessageRequest), want ...string) {
+		t.Run(name, func(t *testing.T) {
+			c := startKeyed(t, scope, "a1 b1 a2 c1 b2").SDK(InGroupG)
+			for _, response := range want {
+				got, err := c.TryReceive(alter)
+				require.NoError(t, err)
+				require.Equal(t, strings.Fields(response), attempts(got))
+			}
+		})
+	}
+	f("push", "key", autoRenew, "a1:1 a2:1", "b1:1 b2:1", "c1:1")
+	f("simple", "key", nil, "a1:1 b1:1 a2:1 c1:1 b2:1")
+	f("by queue", "queue", autoRenew, "a1:1 b1:1 a2:1 c1:1 b2:1")
+}
+
+// An SDK repeats its attempt id if it got no response.
+func TestMessagesOfALostResponseAreNotRenewed(t *testing.T) {
+	t.Parallel()
+	b := StartGRPC(t, "timerPrecisionMs=100\nreviveInterval=100\n", "defaultInvisibleTimeMills=3600000",
+		"invisibleTimeMillisWhenClear=0")
+	c := b.SDK(InGroupG)
+	receive := func(attemptID string) []*v2.Message {
+		return c.Receive(1, func(r *v2.ReceiveMessageRequest) {
+			r.AutoRenew, r.AttemptId, r.LongPollingTimeout = true, &attemptID, durationpb.New(20*time.Second)
+		})
+	}
+	c.Send("held", nil)
+	held := receive("1")
+	c.Send("lost", nil)
+	receive("2")
+	require.Equal(t, []string{"lost:1"}, attempts(receive("2")))
+	require.NoError(t, c.Client.Ack(c.Ctx, held[0]))
+}
+
+// Its proxy may have renewed the message and stopped. Only the broker knows whether another consumer has it now.
+func TestOrderedReceiptCountsUntilTheNextDelivery(t *testing.T) {
+	for _, scope := range []string{"queue", "key"} {
+		t.Run(scope, func(t *testing.T) {
+			b := startKeyed(t, scope, "a1 a2", "defaultInvisibleTimeMills=1", "enableProxyAutoRenew=false")
+			c := b.SDK(InGroupG)
+			receive := func() *v2.Message {
+				m := c.Receive(1, func(r *v2.ReceiveMessageRequest) {
+					r.AutoRenew, r.InvisibleDuration, r.BatchSize = true, nil, 1
+				})[0]
+				received := time.Now()
+				b.Eventually(func() bool { return time.Since(received) > 2*time.Millisecond })
+				return m
+			}
+			first, second := receive(), receive()
+			RequireStatus(t, c.Client.Ack(c.Ctx, first), v2.Code_INVALID_RECEIPT_HANDLE, "receipt_handle")
+			require.NoError(t, c.Client.Ack(c.Ctx, second))
+			require.Equal(t, "a2", string(receive().Body))
+		})
+	}
+}
