@@ -20,10 +20,13 @@ import org.apache.rocketmq.client.impl.MQClientAPIImpl;
 import org.apache.rocketmq.client.producer.DefaultMQProducer;
 import org.apache.rocketmq.common.message.MessageExt;
 import org.apache.rocketmq.common.message.MessageRequestMode;
+import org.apache.rocketmq.remoting.protocol.RemotingCommand;
+import org.apache.rocketmq.remoting.protocol.RequestCode;
 import org.apache.rocketmq.remoting.protocol.header.AckMessageRequestHeader;
 import org.apache.rocketmq.remoting.protocol.header.ChangeInvisibleTimeRequestHeader;
 import org.apache.rocketmq.remoting.protocol.header.ExtraInfoUtil;
 import org.apache.rocketmq.remoting.protocol.header.PopMessageRequestHeader;
+import org.apache.rocketmq.remoting.protocol.header.SendMessageRequestHeader;
 import org.apache.rocketmq.remoting.protocol.heartbeat.MessageModel;
 
 import java.util.ArrayList;
@@ -139,6 +142,7 @@ final class PopScenarios {
     static void register() {
         add("pop-push", 150, PopScenarios::popPush);
         add("pop-push-retry", 150, PopScenarios::popPushRetry);
+        add("pop-push-old", 150, PopScenarios::popPushOld);
         add("pop-push-share", 180, PopScenarios::popPushShare);
         add("pop-push-switch", 180, PopScenarios::popPushSwitch);
         add("pop-direct", 120, PopScenarios::popDirect);
@@ -199,6 +203,42 @@ final class PopScenarios {
         until(80000, "second delivery, got " + times, () -> times.size() >= 2);
         eq("[0, 1]", times.toString(), "reconsumeTimes");
         return "again after the first failure";
+    }
+
+    /** The client would acknowledge this message at its second failure, because it is old. */
+    private static String popPushOld(Scenario s) throws Throwable {
+        String t = s.topic(1), g = s.group(), dlq = "%DLQ%" + g;
+        Compat.group(g, 2);
+        admin().setMessageRequestMode(Cluster.brokerAddr, t, g, MessageRequestMode.POP, 8, 5000);
+        DefaultMQPushConsumer c = s.push(g);
+        c.setClientRebalance(false);
+        c.setMaxReconsumeTimes(1);
+        c.subscribe(t, "*");
+        List<Integer> times = Collections.synchronizedList(new ArrayList<>());
+        c.registerMessageListener(
+                (MessageListenerConcurrently)
+                        (msgs, ctx) -> {
+                            for (MessageExt m : msgs) times.add(m.getReconsumeTimes());
+                            return ConsumeConcurrentlyStatus.RECONSUME_LATER;
+                        });
+        c.start();
+        SendMessageRequestHeader h = new SendMessageRequestHeader();
+        h.setProducerGroup(g);
+        h.setTopic(t);
+        h.setDefaultTopic(t);
+        h.setDefaultTopicQueueNums(1);
+        h.setQueueId(0);
+        h.setSysFlag(0);
+        h.setFlag(0);
+        h.setBornTimestamp(System.currentTimeMillis() - TimeUnit.HOURS.toMillis(5));
+        h.setBrokerName(Cluster.brokerName);
+        RemotingCommand send = RemotingCommand.createRequestCommand(RequestCode.SEND_MESSAGE, h);
+        send.setBody(new byte[] {'m'});
+        var remoting = api(s, g).getRemotingClient();
+        eq(0, remoting.invokeSync(Cluster.brokerAddr, send, 5000).getCode(), "code of the send");
+        until(100000, "a dead letter", () -> Clients.has(dlq) && Clients.maxOffsets(dlq) == 1);
+        eq("[0, 0, 0]", times.toString(), "reconsumeTimes");
+        return "3 deliveries, then a dead letter";
     }
 
     private static boolean popped(Received r) {
