@@ -14,7 +14,8 @@ import (
 	"skylark/internal/testkit/grpcclient"
 )
 
-// sdk is a gRPC producer and simple consumer. It leaves the dead letters to the server.
+// sdk is a gRPC producer and simple consumer. It leaves the dead letters to the server. In an ordered group, two of three
+// receives are those of a push consumer, whose messages the proxy renews.
 type sdk struct {
 	*cell
 	local   bool
@@ -33,7 +34,7 @@ func (s *sdk) connect() {
 		}
 		c, err := grpcclient.New(grpcclient.Options{Addr: addr, Topic: s.topic, Group: s.group, Timeout: patience})
 		require.NoError(s.t, err)
-		s.sys.closeAtStop(c.Close)
+		s.sys.t.Cleanup(c.Close) // it outlives its proxy, which would otherwise release the messages
 		if s.clients[broker] = c; s.kind.name == "lite" {
 			require.NoError(s.t, grpcclient.Check(c.API.SyncLiteSubscription(c.Context(s.t.Context()),
 				&v2.SyncLiteSubscriptionRequest{Action: v2.LiteSubscriptionAction_COMPLETE_ADD, Topic: &v2.Resource{Name: s.topic},
@@ -77,20 +78,22 @@ func (s *sdk) send(list []*message) {
 }
 
 func (s *sdk) receive(broker, attemptID string, most int) (got []delivery) {
-	c := s.clients[broker]
+	c, push, groups := s.clients[broker], s.kind.ordered && s.receives%3 != 0, map[string]bool{}
 	stream, err := c.API.ReceiveMessage(c.Context(s.t.Context()), &v2.ReceiveMessageRequest{Group: &v2.Resource{Name: s.group},
 		MessageQueue: &v2.MessageQueue{Topic: &v2.Resource{Name: s.topic}, Id: -1, Broker: &v2.Broker{Name: broker}},
 		BatchSize:    int32(most), InvisibleDuration: durationpb.New(invisibleTime), LongPollingTimeout: durationpb.New(pollTime),
-		AttemptId: &attemptID, FilterExpression: &v2.FilterExpression{Type: v2.FilterType_TAG, Expression: s.filter}})
+		AutoRenew: push, AttemptId: &attemptID,
+		FilterExpression: &v2.FilterExpression{Type: v2.FilterType_TAG, Expression: s.filter}})
 	require.NoError(s.t, err)
 	for {
 		resp, err := stream.Recv()
 		if errors.Is(err, io.EOF) {
+			require.False(s.t, push && s.byKey && len(groups) > 1, "one response has the keys %v", groups)
 			return got
 		}
 		require.NoError(s.t, err)
 		if m := resp.GetMessage(); m != nil {
-			got = append(got, s.delivery(broker, m))
+			got, groups[m.SystemProperties.GetMessageGroup()] = append(got, s.delivery(broker, m)), true
 		} else if st := resp.GetStatus(); st != nil {
 			require.Contains(s.t, []v2.Code{v2.Code_OK, v2.Code_MESSAGE_NOT_FOUND}, st.Code, st.Message)
 		}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"log/slog"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -31,7 +30,8 @@ const (
 		compactionMappedFileSize=16777216 brokerFastFailureEnable=false osPageCacheBusyTimeOutMills=60000
 		diskMaxUsedSpaceRatio=95 enableLmq=true enableMultiDispatch=true messageDelayLevel=1s timerPrecisionMs=100
 		reviveInterval=100 liteSubscriptionCheckTimeoutMills=3600000 `
-	proxySettings = `bindAddress=127.0.0.1 grpcServerPort=0 remotingListenPort=0 grpcClientConsumerMinLongPollingTimeoutMillis=0 `
+	proxySettings = `bindAddress=127.0.0.1 grpcServerPort=0 remotingListenPort=0 grpcClientConsumerMinLongPollingTimeoutMillis=0
+		defaultInvisibleTimeMills=1800000 renewAheadTimeMillis=1800000 renewSchedulePeriodMillis=200 `
 )
 
 var (
@@ -49,9 +49,6 @@ type system struct {
 	quorum  *quorum // in place of broker a, or nil
 	proxy   *proxy.Proxy
 	client  *client.Client
-
-	mu     sync.Mutex
-	atStop []func()
 }
 
 // load reads settings that are separated by white space. Changes are saved beside dir.
@@ -134,17 +131,7 @@ func (s *system) change(settings string) {
 	}
 }
 
-func (s *system) closeAtStop(close func()) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.atStop = append(s.atStop, close)
-}
-
 func (s *system) stop() {
-	for _, close := range s.atStop {
-		close()
-	}
-	s.atStop = nil
 	if s.proxy != nil {
 		require.NoError(s.t, s.proxy.Close(context.Background()))
 	}
