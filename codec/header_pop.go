@@ -19,6 +19,8 @@ type PopMessageRequestHeader struct {
 	LiteClient string `ext:"skylarkLiteClient"`
 	// OneKey asks for the messages of a single key, if the group orders by key.
 	OneKey *bool `ext:"skylarkOneKey"`
+	// OnePerKey asks for at most one message of each key or lite topic in an ordered response.
+	OnePerKey *bool `ext:"skylarkOnePerKey"`
 }
 
 // Values of PopMessageRequestHeader.InitMode (Java ConsumeInitMode): where a new group begins.

@@ -51,6 +51,7 @@ type PopLiteMessageRequestHeader struct {
 	PollTime      int64  `ext:"pollTime,required"`
 	BornTime      int64  `ext:"bornTime,required"`
 	AttemptID     string `ext:"attemptId"`
+	OnePerKey     *bool  `ext:"skylarkOnePerKey"` // see PopMessageRequestHeader
 }
 
 // NotifyUnsubscribeLiteRequestHeader is for NOTIFY_UNSUBSCRIBE_LITE (200073), broker to client.

@@ -48,6 +48,10 @@ func (s *Service) popKeyed(resp *Response, set *Settings, q *queue, at codec.Que
 // pickKeyed reads on in the queue until it has enough messages of free keys. It may return some with an error.
 func (s *Service) pickKeyed(resp *Response, set *Settings, q *queue, next codec.QueueOffset) (offsets []codec.QueueOffset,
 	alone bool, err error) {
+	most, oneKey := resp.room(), resp.req.OneKey
+	if resp.req.OnePerKey {
+		most, oneKey = 1, true
+	}
 	for reads := 0; ; reads++ {
 		room := min(entriesPerRead, cmp.Or(set.MaxHeld, entriesPerRead))
 		resp.table.withKeyed(q.queueKey, func(k *keyorder.Queue) {
@@ -55,7 +59,7 @@ func (s *Service) pickKeyed(resp *Response, set *Settings, q *queue, next codec.
 				offsets = k.HeldBy(resp.req.AttemptID)
 				return
 			}
-			if offsets, alone = k.Pick(resp.room(), s.steady(), resp.retryLimit, resp.req.OneKey); resp.table.isFull(k, set) {
+			if offsets, alone = k.Pick(most, s.steady(), resp.retryLimit, oneKey); resp.table.isFull(k, set) {
 				room = 0
 			} else if set.MaxHeld > 0 {
 				room = min(room, set.MaxHeld-k.Held())

@@ -32,6 +32,8 @@ type Request struct {
 	ByPriority bool
 	// OneKey limits the response to one key if the group orders by key, for a consumer that works through it in sequence.
 	OneKey bool
+	// OnePerKey is for an orderly consumer that goes on after a failure. It gets no second message of a key or lite topic.
+	OnePerKey bool
 	// MaxNew, if not 0, lowers MaxMsgs unless the request repeats an orderly attempt.
 	MaxNew int
 }
@@ -259,7 +261,10 @@ func (s *Service) read(resp *Response, set *Settings, q *queue, at codec.QueueOf
 	pick := selection{start: at, end: math.MaxInt64, room: resp.room(), filter: req.Filter}
 	if req.Order {
 		pick.acked, pick.end = s.order.window(q.queueKey, at, resp.repeated)
-		pick.withKeys = len(pick.acked) > 0
+		pick.withKeys, pick.distinct = len(pick.acked) > 0 || req.OnePerKey, req.OnePerKey
+		if req.OnePerKey && req.Lite != nil {
+			pick.room = 1
+		}
 	} else if !q.unordered {
 		pick.acked, _ = s.order.window(q.queueKey, at, false)
 	}

@@ -18,6 +18,7 @@ type selection struct {
 	room       int
 	acked      []int64 // sorted; they are left out
 	withKeys   bool    // but then not those that follow a taken message of their key
+	distinct   bool    // it ends before a key's second message; needs withKeys
 	filter     store.MessageFilter
 
 	offsets  []codec.QueueOffset
@@ -32,7 +33,9 @@ func (p *selection) add(rec *codec.Record, at codec.QueueOffset, used, size int)
 	if p.full || p.staysAcked(rec, at) {
 		return false
 	}
-	if p.full = len(p.offsets) == p.room || at >= p.end || used > 0 && used+size > codec.MaxRecordsBytes; p.full {
+	p.full = len(p.offsets) == p.room || at >= p.end || used > 0 && used+size > codec.MaxRecordsBytes ||
+		p.distinct && slices.Contains(p.keys, orderKey(rec))
+	if p.full {
 		p.next = at
 		return false
 	}

@@ -19,20 +19,26 @@ import (
 type sdk struct {
 	*cell
 	local   bool
+	isGo    bool                          // or Java's SDK
 	clients map[string]*grpcclient.Client // by broker
 }
 
 func newSDK(local bool) func(*cell) consumer {
-	return func(c *cell) consumer { return &sdk{c, local, map[string]*grpcclient.Client{}} }
+	return func(c *cell) consumer { return &sdk{cell: c, local: local, clients: map[string]*grpcclient.Client{}} }
 }
 
 func (s *sdk) connect() {
+	language := "JAVA"
+	if s.isGo = s.rand.IntN(2) == 0; s.isGo {
+		language = "GO"
+	}
 	for _, broker := range s.brokers() {
 		addr := s.sys.proxy.GRPCAddr()
 		if s.local {
 			addr = s.sys.grpcAddr(broker)
 		}
-		c, err := grpcclient.New(grpcclient.Options{Addr: addr, Topic: s.topic, Group: s.group, Timeout: patience})
+		c, err := grpcclient.New(grpcclient.Options{Addr: addr, Topic: s.topic, Group: s.group, Language: language,
+			Timeout: patience})
 		require.NoError(s.t, err)
 		s.sys.t.Cleanup(c.Close) // it outlives its proxy, which would otherwise release the messages
 		if s.clients[broker] = c; s.kind.name == "lite" {
@@ -78,7 +84,7 @@ func (s *sdk) send(list []*message) {
 }
 
 func (s *sdk) receive(broker, attemptID string, most int) (got []delivery) {
-	c, push, groups := s.clients[broker], s.kind.ordered && s.receives%3 != 0, map[string]bool{}
+	c, push, ofKey := s.clients[broker], s.kind.ordered && s.receives%3 != 0, map[int]int{}
 	stream, err := c.API.ReceiveMessage(c.Context(s.t.Context()), &v2.ReceiveMessageRequest{Group: &v2.Resource{Name: s.group},
 		MessageQueue: &v2.MessageQueue{Topic: &v2.Resource{Name: s.topic}, Id: -1, Broker: &v2.Broker{Name: broker}},
 		BatchSize:    int32(most), InvisibleDuration: durationpb.New(invisibleTime), LongPollingTimeout: durationpb.New(pollTime),
@@ -88,12 +94,14 @@ func (s *sdk) receive(broker, attemptID string, most int) (got []delivery) {
 	for {
 		resp, err := stream.Recv()
 		if errors.Is(err, io.EOF) {
-			require.False(s.t, push && s.byKey && len(groups) > 1, "one response has the keys %v", groups)
+			require.False(s.t, push && (s.byKey && len(ofKey) > 1 || s.isGo && len(ofKey) < len(got)),
+				"the messages of each key in one response: %v", ofKey)
 			return got
 		}
 		require.NoError(s.t, err)
 		if m := resp.GetMessage(); m != nil {
-			got, groups[m.SystemProperties.GetMessageGroup()] = append(got, s.delivery(broker, m)), true
+			got = append(got, s.delivery(broker, m))
+			ofKey[s.messageOf(m.Body).key]++
 		} else if st := resp.GetStatus(); st != nil {
 			require.Contains(s.t, []v2.Code{v2.Code_OK, v2.Code_MESSAGE_NOT_FOUND}, st.Code, st.Message)
 		}

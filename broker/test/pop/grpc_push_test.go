@@ -1,6 +1,8 @@
 package pop_test
 
 import (
+	"crypto/rand"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -12,6 +14,7 @@ import (
 	. "skylark/broker/internal/brokertest"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/testkit/grpcclient"
 )
 
 // startKeyed gives the ordered group G messages whose key is their first letter.
@@ -30,21 +33,31 @@ func startKeyed(t *testing.T, scope, messages string, settings ...string) *Insta
 	return b
 }
 
-// The SDKs' FIFO push consumers work through a response in sequence, and retry a failed message locally.
-func TestPushConsumerGetsOneKeyInEachResponse(t *testing.T) {
-	f := func(name, scope string, alter func(*v2.ReceiveMessageRequest), want ...string) {
-		t.Run(name, func(t *testing.T) {
-			c := startKeyed(t, scope, "a1 b1 a2 c1 b2").SDK(InGroupG)
+// FIFO push consumers work through a response in sequence, and retry a failed message themselves. Java's waits for that, and
+// those of Go and C# do not.
+func TestPushConsumersResponseKeepsItsKeysApartAndInOrder(t *testing.T) {
+	f := func(language, scope string, alter func(*v2.ReceiveMessageRequest), want ...string) {
+		t.Run(fmt.Sprint(language, "/", scope, "/push=", alter != nil), func(t *testing.T) {
+			c := startKeyed(t, scope, "a1 b1 a2 c1 b2").SDK(grpcclient.Options{Group: "G", Language: language})
 			for _, response := range want {
 				got, err := c.TryReceive(alter)
 				require.NoError(t, err)
 				require.Equal(t, strings.Fields(response), attempts(got))
+				for _, m := range got {
+					require.NoError(t, c.Client.Ack(c.Ctx, m))
+				}
 			}
 		})
 	}
-	f("push", "key", autoRenew, "a1:1 a2:1", "b1:1 b2:1", "c1:1")
-	f("simple", "key", nil, "a1:1 b1:1 a2:1 c1:1 b2:1")
-	f("by queue", "queue", autoRenew, "a1:1 b1:1 a2:1 c1:1 b2:1")
+	push := func(r *v2.ReceiveMessageRequest) { r.AutoRenew, r.AttemptId = true, new(rand.Text()) }
+	const all = "a1:1 b1:1 a2:1 c1:1 b2:1"
+	f("JAVA", "key", push, "a1:1 a2:1", "b1:1 b2:1", "c1:1")
+	f("JAVA", "queue", push, all)
+	for _, language := range []string{"GO", "DOTNET"} {
+		f(language, "key", push, strings.Fields(all)...)
+		f(language, "queue", push, "a1:1 b1:1", "a2:1 c1:1 b2:1")
+		f(language, "key", nil, all)
+	}
 }
 
 // An SDK repeats its attempt id if it got no response.

@@ -3,6 +3,7 @@
 package grpcclient
 
 import (
+	"cmp"
 	"context"
 	"crypto/hmac"
 	"crypto/rand"
@@ -41,6 +42,7 @@ type Options struct {
 	Namespace   string
 	Topic       string
 	Group       string // empty for a producer
+	Language    string // of the SDK that it claims to be; GO by default
 	Timeout     time.Duration
 	Credentials client.Credentials
 	TLS         *tls.Config
@@ -97,7 +99,7 @@ func New(o Options) (*Client, error) {
 		c.group, c.kind = &pb.Resource{ResourceNamespace: o.Namespace, Name: o.Group}, pb.ClientType_SIMPLE_CONSUMER
 	}
 	now := time.Now().UTC().Format("20060102T150405Z")
-	c.metadata = metadata.Pairs("x-mq-client-id", c.ID, "x-mq-language", "GO", "x-mq-protocol", "v2",
+	c.metadata = metadata.Pairs("x-mq-client-id", c.ID, "x-mq-language", cmp.Or(o.Language, "GO"), "x-mq-protocol", "v2",
 		"x-mq-client-version", "5.1.3", "x-mq-date-time", now)
 	if user := o.Credentials; user.AccessKey != "" {
 		mac := hmac.New(sha1.New, []byte(user.SecretKey))

@@ -130,8 +130,9 @@ func (s *Server) newReceiver(c *call, req *v2.ReceiveMessageRequest) (*receiver,
 		AttemptID: req.GetAttemptId()}
 	if isLite(g) {
 		r.header.LiteClient, r.header.Order = c.key.id, true
-	} else if req.AutoRenew && r.header.Order { // a push consumer retries a message before it takes the next one of its response
-		r.header.OneKey = new(true)
+	}
+	if r.header.Order && (req.AutoRenew || isLite(g)) { // Go's lite push consumer asks for no renewal
+		r.header.OneKey, r.header.OnePerKey = new(true), new(overtakesFailures(c, req))
 	}
 	if renew {
 		if r.client, err = s.client(c); err == nil {
@@ -140,6 +141,14 @@ func (s *Server) newReceiver(c *call, req *v2.ReceiveMessageRequest) (*receiver,
 		}
 	}
 	return r, err
+}
+
+// overtakesFailures tells two kinds of FIFO push consumer apart. All take the messages of a response in sequence, and retry a
+// failed one themselves. Most wait for that, which would hold up other keys. Those of Go and C# go on, which would break the
+// order within its key. Their simple consumers send no attempt id.
+func overtakesFailures(c *call, req *v2.ReceiveMessageRequest) bool {
+	language := c.language()
+	return req.GetAttemptId() != "" && (language == codec.LanguageGo || language == codec.LanguageDotNet)
 }
 
 func ordersByKey(g *body.SubscriptionGroupConfig) bool {

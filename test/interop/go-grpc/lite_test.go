@@ -13,6 +13,9 @@ func TestLiteTopics(t *testing.T) {
 	join := func(name string) {
 		c, err := rmq.NewLitePushConsumer(s.config, rmq.NewLitePushConsumerConfig(s.topic, 30*time.Second),
 			rmq.WithPushMessageListener(&rmq.FuncMessageListener{Consume: func(m *rmq.MessageView) rmq.ConsumerResult {
+				if string(m.GetBody()) == bumpy && m.GetDeliveryAttempt() < 2 {
+					return rmq.FAILURE
+				}
 				got <- fmt.Sprint(name, " ", m.GetLiteTopic(), " ", string(m.GetBody()))
 				return rmq.SUCCESS
 			}}))
@@ -20,20 +23,25 @@ func TestLiteTopics(t *testing.T) {
 		s.must(c.Start())
 		s.must(c.SubscribeLite("chat"))
 	}
-	exchange := func(receiver, text string) {
+	exchange := func(receiver string, texts ...string) {
 		s.send("unwanted", func(m *rmq.Message) { m.SetLiteTopic("other") })
-		s.send(text, func(m *rmq.Message) { m.SetLiteTopic("chat") })
-		select {
-		case line := <-got:
-			if want := receiver + " chat " + text; line != want {
-				t.Fatalf("got %q, want %q", line, want)
+		for _, text := range texts {
+			s.send(text, func(m *rmq.Message) { m.SetLiteTopic("chat") })
+		}
+		for _, text := range texts {
+			select {
+			case line := <-got:
+				if want := receiver + " chat " + text; line != want {
+					t.Fatalf("got %q, want %q", line, want)
+				}
+			case <-time.After(patience):
+				t.Fatal("nobody got", text)
 			}
-		case <-time.After(patience):
-			t.Fatal("nobody got", text)
 		}
 	}
 	join("first")
 	exchange("first", "1")
+	exchange("first", bumpy, bumpy, "later") // the last two wait together while the first is retried
 	exchange("first", "2")
 	join("second") // the group is exclusive
 	exchange("second", "3")

@@ -20,11 +20,11 @@ func TestOrderByKey(t *testing.T) {
 			t.Fatalf("a1 did not arrive; last error: %v", err)
 		}
 	}
-	for _, text := range []string{"a2", poison, "b1", "b2"} {
+	for _, text := range []string{"a2", poison, "b1", bumpy, "b2"} {
 		send(text)
 	}
 	expect := s.push(1)
-	expect("b1", "b2")
+	expect("b1", bumpy, "b2")
 	s.must(c.ChangeInvisibleDuration(held[0], time.Second))
 	expect("a1", "a2")
 }

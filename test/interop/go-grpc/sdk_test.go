@@ -104,8 +104,8 @@ func (s *scenario) expectAt(c rmq.SimpleConsumer, want ...string) {
 	}
 }
 
-// poison is a body that push consumers never accept.
-const poison = "poison"
+// Push consumers never accept the body poison, and accept bumpy only at its second attempt.
+const poison, bumpy = "poison", "bumpy"
 
 // listen starts a push consumer that refuses attempts before the given one, and returns the bodies that it accepts.
 func (s *scenario) listen(attempt int32) <-chan string {
@@ -113,7 +113,7 @@ func (s *scenario) listen(attempt int32) <-chan string {
 	c, err := rmq.NewPushConsumer(s.config, rmq.WithPushAwaitDuration(10*time.Second),
 		rmq.WithPushSubscriptionExpressions(map[string]*rmq.FilterExpression{s.topic: rmq.SUB_ALL}),
 		rmq.WithPushMessageListener(&rmq.FuncMessageListener{Consume: func(m *rmq.MessageView) rmq.ConsumerResult {
-			if m.GetDeliveryAttempt() < attempt || string(m.GetBody()) == poison {
+			if text, n := string(m.GetBody()), m.GetDeliveryAttempt(); n < attempt || text == poison || text == bumpy && n < 2 {
 				return rmq.FAILURE
 			}
 			accepted <- string(m.GetBody())
@@ -193,7 +193,7 @@ func TestTransactions(t *testing.T) {
 }
 
 func TestFIFO(t *testing.T) {
-	s, order := begin(t, "fifo"), []string{"1", "2", "3", "4", "5"}
+	s, order := begin(t, "fifo"), []string{"1", bumpy, "3", "4", "5"}
 	for _, text := range order {
 		s.send(text, func(m *rmq.Message) { m.SetMessageGroup("one") })
 	}
