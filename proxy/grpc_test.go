@@ -2,6 +2,7 @@ package proxy_test
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -15,6 +16,7 @@ import (
 	"skylark/codec/body"
 	"skylark/internal/shared/backend"
 	"skylark/internal/testkit/grpcclient"
+	"skylark/proxy"
 )
 
 func (s *system) receiveOne(c *grpcclient.Client) *pb.Message {
@@ -84,6 +86,81 @@ func TestGroupOfASlaveServesOnlyWithoutAMaster(t *testing.T) {
 	require.NoError(t, slave.Close(t.Context()))
 	addMaster("a", "Early")
 	assert.True(t, isOrdered("Early"), "the master is back")
+}
+
+// orderGroupAt makes G ordered at one broker, and gives it two messages there.
+func (s *system) orderGroupAt(broker string) {
+	g := body.NewSubscriptionGroupConfig("G")
+	g.ConsumeMessageOrderly = true
+	require.NoError(s, s.admin.CreateGroup(s.Context(), s.addr(broker), g))
+	s.sendTwo(broker)
+}
+
+func (s *system) sendTwo(broker string) {
+	for range 2 {
+		_, err := s.direct(broker).send(broker, "T", "")
+		require.NoError(s, err)
+	}
+	s.awaitStored(broker, 2)
+}
+
+// requireOrderAt fails if a second consumer of G gets a message while the first has one.
+func (s *system) requireOrderAt(p *proxy.Proxy, broker string) {
+	s.Helper()
+	s.eventually(func() bool {
+		names, _ := p.Cluster().BrokersOf(s.Context(), "T")
+		return slices.Contains(names, broker)
+	})
+	for _, want := range []int{1, 0} {
+		popped, err := s.grpcClient(p, grpcclient.Options{Topic: "T", Group: "G"}).Receive(s.Context(), broker, 1, time.Hour)
+		require.NoError(s, err)
+		require.Equal(s, want, len(popped))
+	}
+}
+
+// The broker 0 sorts before a.
+func TestDefaultGroupOfAnotherBrokerEndsNoOrder(t *testing.T) {
+	t.Parallel()
+	for name, prepare := range map[string]func(*system) (popped string){
+		"new and empty":    func(s *system) string { s.startBroker("0", ""); return "a" },
+		"creates no group": func(s *system) string { s.startBroker("0", "autoCreateSubscriptionGroup=false"); return "a" },
+		"hangs":            func(s *system) string { s.addHungBroker("0"); return "a" },
+		"has the topic":    func(s *system) string { s.addBroker("0", ""); s.sendTwo("0"); return "0" },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := newSystem(t, "")
+			s.orderGroupAt("a")
+			popped, p := prepare(s), s.addProxy("")
+			s.eventually(func() bool { return p.Cluster().Brokers() == 2 })
+			s.requireOrderAt(p, popped)
+			g, err := p.Cluster().Group(t.Context(), "G")
+			require.NoError(t, err)
+			require.True(t, g.ConsumeMessageOrderly, "settings and assignments follow this")
+		})
+	}
+}
+
+func TestDefaultGroupOfAnotherBrokerHidesNoSettings(t *testing.T) {
+	t.Parallel()
+	s := newSystem(t, "enableLmq=true enableMultiDispatch=true")
+	s.startBroker("0", "")
+	p := s.addProxy("")
+	s.eventually(func() bool { return p.Cluster().Brokers() == 2 })
+	for name, change := range map[string]func(*body.SubscriptionGroupConfig){
+		"Limit":  func(g *body.SubscriptionGroupConfig) { g.RetryMaxTimes = 2 },
+		"Policy": func(g *body.SubscriptionGroupConfig) { g.GroupRetryPolicy.Type = body.RetryExponential },
+		"Lite":   func(g *body.SubscriptionGroupConfig) { g.Attributes = map[string]string{"+lite.bind.topic": "P"} },
+	} {
+		g := body.NewSubscriptionGroupConfig(name)
+		change(g)
+		require.NoError(t, s.admin.CreateGroup(t.Context(), s.addr("a"), g))
+		want, err := s.admin.GroupConfig(t.Context(), s.addr("a"), name)
+		require.NoError(t, err)
+		got, err := p.Cluster().Group(t.Context(), name)
+		require.NoError(t, err)
+		assert.Equal(t, want, got)
+	}
 }
 
 func TestCheckBackThroughAnotherProxy(t *testing.T) {

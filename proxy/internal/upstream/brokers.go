@@ -159,16 +159,6 @@ func (d directory) home(cluster string) []string {
 	return nil
 }
 
-// has reports whether a broker name is served at addr, and by a master or by a slave as given.
-func (d directory) has(addr string, master bool) bool {
-	for _, b := range d {
-		if b.addr == addr && b.master == master {
-			return true
-		}
-	}
-	return false
-}
-
 // bestFirst returns the names with those that lack a master later, and the silent ones last.
 func (d directory) bestFirst(names []string) []string {
 	return slices.SortedStableFunc(slices.Values(names), func(a, b string) int {

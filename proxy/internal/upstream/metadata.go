@@ -62,22 +62,6 @@ func (c *Cluster) Traced(topic string) bool {
 	return err == nil && kind.traced
 }
 
-// Group implements backend.Metadata.
-func (c *Cluster) Group(ctx context.Context, name string) (*body.SubscriptionGroupConfig, error) {
-	group, err := c.groups.get(ctx, name)
-	if err == nil && group.slave != "" && !c.brokers.Load().has(group.slave, false) {
-		group, err = c.groups.reload(ctx, name)
-	}
-	return group.config, Refusal(err)
-}
-
-// groupCopy is a group as one broker has it. A slave that lags, or one of Java without its disk, makes groups up,
-// unordered, so a slave's copy serves only while that slave stands in for a master.
-type groupCopy struct {
-	config *body.SubscriptionGroupConfig
-	slave  string // its address, or "" for a master
-}
-
 // BrokersOf returns the sorted names of the brokers that have a topic. The result is read-only.
 func (c *Cluster) BrokersOf(ctx context.Context, topic string) ([]string, error) {
 	r, err := c.routes.get(ctx, topic)
@@ -183,22 +167,6 @@ func (c *Cluster) loadType(topic string) (topicKind, error) {
 		return topicKind{}, nil // the brokers check signatures, and the proxy only passes them on
 	}
 	return topicKind{}, missingIf(err, codec.RespTopicNotExist)
-}
-
-func (c *Cluster) loadGroup(name string) (groupCopy, error) {
-	brokers, err := c.Home(c.ctx)
-	if err != nil {
-		return groupCopy{}, err
-	}
-	known := *c.brokers.Load()
-	group, err := askAny(c, brokers, func(addr string) (g groupCopy, err error) {
-		if !known.has(addr, true) {
-			g.slave = addr
-		}
-		g.config, err = c.own.GroupConfig(c.ctx, addr, name)
-		return g, err
-	})
-	return group, missingIf(err, codec.RespSubscriptionGroupNotExist)
 }
 
 func missingIf(err error, code int) error {

@@ -55,7 +55,8 @@ type Cluster struct {
 	types       *cache[topicKind]
 	shared      *cache[struct{}] // see loadShared
 	groups      *cache[groupCopy]
-	users       *cache[struct{}] // the users that Access has a copy of
+	groupCopies *cache[groupCopy] // by copyKey
+	users       *cache[struct{}]  // the users that Access has a copy of
 
 	isolated sync.Map // the brokers, as []string, of each topic that was found in a namespace
 
@@ -113,8 +114,9 @@ func (c *Cluster) start() {
 	c.shared = newCache(cacheLimits{0, p.TopicRouteServiceCacheExpiredSeconds, p.TopicRouteServiceCacheMaxNum}, c.loadShared)
 	c.types = newCache(cacheLimits{p.TopicConfigCacheRefreshSeconds, p.TopicConfigCacheExpiredSeconds,
 		p.TopicConfigCacheMaxNum}, c.loadType)
-	c.groups = newCache(cacheLimits{p.SubscriptionGroupConfigCacheRefreshSeconds,
-		p.SubscriptionGroupConfigCacheExpiredSeconds, p.SubscriptionGroupConfigCacheMaxNum}, c.loadGroup)
+	groupLimits := cacheLimits{p.SubscriptionGroupConfigCacheRefreshSeconds, p.SubscriptionGroupConfigCacheExpiredSeconds,
+		p.SubscriptionGroupConfigCacheMaxNum}
+	c.groups, c.groupCopies = newCache(groupLimits, c.loadGroup), newCache(groupLimits, c.loadCopy)
 	c.users = newCache(cacheLimits{min(p.UserCacheRefreshSeconds, p.AclCacheRefreshSeconds),
 		min(p.UserCacheExpiredSeconds, p.AclCacheExpiredSeconds), min(p.UserCacheMaxNum, p.AclCacheMaxNum)}, c.loadUser)
 	c.Every(failureLogInterval, func() { c.userFailureLogged.Store(false) })
