@@ -163,6 +163,22 @@ func TestDefaultGroupOfAnotherBrokerHidesNoSettings(t *testing.T) {
 	}
 }
 
+func TestPopKeepsTheOrderOfItsOwnBroker(t *testing.T) {
+	t.Parallel()
+	for name, settings := range map[string]string{"found late": "", "of another cluster": "brokerClusterName=Other"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := newSystem(t, "")
+			p := s.addProxy("")
+			_, err := p.Cluster().Group(t.Context(), "G")
+			require.NoError(t, err)
+			s.addBroker("b", settings)
+			s.orderGroupAt("b")
+			s.requireOrderAt(p, "b")
+		})
+	}
+}
+
 func TestCheckBackThroughAnotherProxy(t *testing.T) {
 	t.Parallel()
 	s := newSystem(t, quickChecks)

@@ -94,6 +94,17 @@ func (b *Backend) Send(ctx context.Context, c *backend.Call, broker string, h *c
 // Pop implements backend.Messages.
 func (b *Backend) Pop(ctx context.Context, c *backend.Call, broker string, h *codec.PopMessageRequestHeader, buf []byte) (
 	backend.Popped, error) {
+	if sent := time.Now(); !h.Order {
+		switch ordered, err := b.cluster.OrderedAt(ctx, broker, h.ConsumerGroup); {
+		case ordered:
+			h.Order = true // for the caller too, which must not skip a message then
+		case ctx.Err() != nil, upstream.Unavailable(nil, err) && b.cluster.AwaitSuccessor(ctx, broker, sent, upstream.PollWait):
+			return backend.Popped{}, nil
+		case err != nil:
+			b.cluster.RefreshTopic(h.Topic)
+			return backend.Popped{}, err
+		}
+	}
 	if h.Order && h.AttemptID == "" { // simple consumers send none
 		h = new(*h)
 		h.AttemptID = rand.Text()
