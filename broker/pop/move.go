@@ -5,7 +5,7 @@ import "skylark/codec"
 // When an operator moves a group, all must end that could take it past the new offset: the position of its pops, its ordered
 // batch, and the chain of records that a start follows. The mark of a reset is not enough, since a restart forgets it.
 
-// Moved tells that an operator has set a group's offset. That is durable once the offsets and the order are saved.
+// Moved tells that an operator has set a group's offset. That is durable once the offsets are saved.
 func (s *Service) Moved(topic, group string, queueID int32, at codec.QueueOffset) {
 	k := queueKey{topic, group, queueID}
 	defer s.wakeQueue(k)
@@ -20,7 +20,7 @@ func (s *Service) Moved(topic, group string, queueID int32, at codec.QueueOffset
 		if len(q.wait) == 0 {
 			q.next = -1
 		}
-		s.noteMove(q, noteReset)
+		s.noteMove(q, noteReset, s.order.lastPop(k)-1)
 	}
 }
 
@@ -48,9 +48,18 @@ func (s *Service) followMove(q *queue) {
 
 // beginAt sets the offset again, since a pop or an ack that was under way may have moved it. Called with q.mu.
 func (s *Service) beginAt(q *queue, at codec.QueueOffset) {
+	ended := s.order.lastPop(q.queueKey)
 	s.order.clear(q.queueKey)
 	if q.wait, q.next = nil, -1; at >= 0 {
 		s.setOffset(q.queueKey, at)
 	}
-	s.noteMove(q, noteReset)
+	s.noteMove(q, noteReset, ended)
+}
+
+// lastPop returns the time of the pop that has made a queue's entry, or 0 if there is none.
+func (t *orderTable) lastPop(k queueKey) int64 {
+	if o := t.get(k); o != nil {
+		return o.PopTime
+	}
+	return 0
 }

@@ -23,7 +23,7 @@ type noteKind int64
 
 const (
 	noteProgress noteKind = iota + 1 // detail may have the queue's orderEntry
-	noteReset                        // earlier records no longer tell where the group stands
+	noteReset                        // earlier records no longer tell where the group stands; detail may have a pop time
 	noteDeleted                      // likewise, and its deliveries are void
 	noteKeyed                        // detail is a keyorder.Change
 	noteKeyedEnd                     // the order by key ends, after it has moved the offset
@@ -54,6 +54,9 @@ func (s *Service) applyNote(t *table, r *logRecord) error {
 		t.with(n.queueKey, func(d *deliveries) { d.dropBefore(r.PhyOffset) })
 	case n.kind == noteReset, n.kind == noteKeyedEnd:
 		t.with(n.queueKey, func(d *deliveries) { d.dropKeyedBefore(r.PhyOffset) })
+		if detail := (varint.Reader{Rest: n.detail}); len(n.detail) > 0 && s.order.lastPop(n.queueKey) <= detail.Int() {
+			s.order.clear(n.queueKey) // the order file is older than the reset
+		}
 	case n.kind == noteKeyed:
 		return s.applyKeyed(t, &n, r.PhyOffset)
 	}
@@ -79,14 +82,14 @@ func (s *Service) putProgress(q *queue, order *orderInfo) (codec.PhyOffset, erro
 	return put.EndOffset, err
 }
 
-// noteMove records a reset or a deletion. Called with q.mu.
-func (s *Service) noteMove(q *queue, kind noteKind) {
+// noteMove records a reset or a deletion. A reset may name the time of the last ordered pop that it ends. Called with q.mu.
+func (s *Service) noteMove(q *queue, kind noteKind, lastPop ...int64) {
 	if q.unnoted = false; !s.leads() {
 		return
 	}
 	d := s.table.Load().lock(brokerQueue{queueKey: q.queueKey}, true)
 	defer d.Unlock()
-	if _, err := s.putNote(&note{kind: kind, queueKey: q.queueKey}); err != nil {
+	if _, err := s.putNote(&note{kind: kind, queueKey: q.queueKey, detail: varint.Append(nil, lastPop...)}); err != nil {
 		s.o.Log.Warn("a crash may undo a reset or deletion", "topic", q.topic, "group", q.group, "error", err)
 	}
 	if d.setKeyed(nil); kind == noteDeleted {

@@ -247,7 +247,7 @@ func (svc *Service) seek(groupName string, option *body.OffsetOption, queues ...
 	if !replays { // a crash that undoes these moves only repeats messages
 		return nil
 	}
-	return cmp.Or(svc.o.Pop().SaveOrder(), svc.o.Offsets.Save())
+	return svc.o.Offsets.Save()
 }
 
 // expireSubscriptions forgets the clients that have stopped repeating theirs.

@@ -1,16 +1,20 @@
 package pop_test
 
 import (
+	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	. "skylark/broker/internal/brokertest"
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/shared/tablesync"
+	"skylark/internal/vfs"
 )
 
 // periodicSave is longer than the time between two saves of the offsets and the order.
@@ -138,5 +142,52 @@ func TestLiteSeekReplaysAll(t *testing.T) {
 			}
 			b.expect("d", "1", "2")
 		})
+	}
+}
+
+// The order file holds all lite topics, so a seek leaves it to the periodic save.
+func TestLiteSeekIsDurableWithoutWritingTheOrderFile(t *testing.T) {
+	crashes := map[string]func(*Instance) *Instance{
+		"kill":      (*Instance).Kill,
+		"power cut": func(b *Instance) *Instance { return b.PowerCut(1) },
+	}
+	for name, crash := range crashes {
+		for _, state := range []string{"open", "acknowledged", "popped again"} {
+			runReplay(t, state+", "+name, func(t *testing.T, i *Instance) {
+				typedTopic(i.Peer, t, "P", "+message.type=LITE")
+				Permitted(t, i.GroupAttribute("+lite.bind.topic", "P"))
+				b := liteBroker{i, t}
+				b.publish("a", "1")
+				b.publish("a", "2")
+				b.subscribe("c", body.LiteCompleteAdd, nil, "a")
+				answer := func(popped *codec.Command, ack bool) {
+					if ack {
+						b.respondTo(popped, codec.ReqAckMessage)
+					} else {
+						b.respondTo(popped, codec.ReqChangeMessageInvisibleTime, "invisibleTime", "3600000")
+					}
+					Elapse(periodicSave)
+				}
+				answer(b.expect("c", "1", "2"), state == "acknowledged")
+				var writes atomic.Int32
+				b.Setup.FS.(*vfs.MemFS).FailSyncs(func(name string) error {
+					if strings.Contains(name, "consumerOrderInfo") {
+						writes.Add(1)
+					}
+					return nil
+				})
+				Permitted(t, b.subscribe("d", body.LitePartialAdd, &body.OffsetOption{Type: "OFFSET"}, "a"))
+				assert.Zero(t, writes.Load())
+				want := []string{"1", "2"}
+				if state == "popped again" {
+					answer(b.expect("d", want...), false)
+					require.NotZero(t, writes.Load())
+					want = nil
+				}
+				b.Instance = crash(b.Instance)
+				b.subscribe("d", body.LiteCompleteAdd, nil, "a")
+				b.expect("d", want...)
+			})
+		}
 	}
 }
