@@ -9,7 +9,7 @@ import "skylark/codec"
 func (s *Service) Moved(topic, group string, queueID int32, at codec.QueueOffset) {
 	k := queueKey{topic, group, queueID}
 	defer s.wakeQueue(k)
-	if s.peekQueue(k) == nil && !s.table.Load().withKeyed(k, nil) && s.order.get(k) == nil {
+	if s.peekQueue(k) == nil && !s.hasOrder(k) {
 		return
 	}
 	q := s.lockQueue(k)
@@ -29,7 +29,7 @@ func (s *Service) Moved(topic, group string, queueID int32, at codec.QueueOffset
 func (s *Service) Committed(gq GroupQueue, from, to codec.QueueOffset) {
 	k := queueKey{gq.Topic, gq.Group, gq.QueueID}
 	q := s.peekQueue(k)
-	if q == nil && to < from && s.order.get(k) != nil {
+	if q == nil && to < from && s.hasOrder(k) {
 		q = s.queue(k)
 	}
 	if q != nil && (to < from || q.movedTo.Load() != nil) && s.table.Load().serving.Load() {
@@ -37,6 +37,15 @@ func (s *Service) Committed(gq GroupQueue, from, to codec.QueueOffset) {
 		s.activate(q)
 		s.wakeQueue(k)
 	}
+}
+
+// hasOrder reports whether a queue has an order of either scope. It waits for no lock that is held during I/O.
+func (s *Service) hasOrder(k queueKey) bool {
+	t := s.table.Load()
+	t.mu.RLock()
+	keyed := t.keyed[t.queues[brokerQueue{queueKey: k}]]
+	t.mu.RUnlock()
+	return keyed || s.order.get(k) != nil
 }
 
 // followMove completes Committed. Called with q.mu.

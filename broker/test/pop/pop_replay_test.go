@@ -1,6 +1,7 @@
 package pop_test
 
 import (
+	"fmt"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -99,6 +100,35 @@ func TestPopsReplayAllAfterEachWayBack(t *testing.T) {
 					}
 					require.Equal(t, []string{"0", "1", "2", "3", "4"}, got)
 				})
+			}
+		}
+	}
+}
+
+// The first message stays open, so the group already stands where it is moved to.
+func TestPopsReplayAQueueThatWasNotUsedLately(t *testing.T) {
+	pauses := map[string]func(*Instance) *Instance{
+		"idle":    func(b *Instance) *Instance { Elapse(25 * time.Minute); b.Peer = b.Dial(); return b },
+		"a crash": (*Instance).Kill,
+	}
+	for way, goBack := range waysBack {
+		for pause, after := range pauses {
+			for _, scope := range []string{"queue", "key"} {
+				for _, open := range []int{0, 1} {
+					if way == "commit of a tool" && open > 0 { // a commit of the same offset is no move
+						continue
+					}
+					runReplay(t, fmt.Sprintf("%s after %s, order %s, %d open", way, pause, scope, open), func(t *testing.T, b *Instance) {
+						b.SetOrderScope(scope)
+						b.SendKeyed(replayedMessages...)
+						for _, m := range b.PopOrdered("", 4)[open:] {
+							b.MustAck(m)
+						}
+						b = after(b)
+						goBack(t, b)
+						require.Equal(t, []string{"0", "1", "2", "3", "4"}, PopTexts(b.Kill().PopOrdered("", 9)))
+					})
+				}
 			}
 		}
 	}
