@@ -20,6 +20,11 @@ func (s *Service) Matches(req *Request, limit int) bool {
 }
 
 func (s *Service) queueMatches(req *Request, key queueKey, limit int) bool {
+	if q := s.peekQueue(key); q != nil { // Committed wakes waiters before its move is followed
+		q.mu.Lock()
+		s.followMove(q)
+		q.mu.Unlock()
+	}
 	t, more := s.table.Load(), false
 	if t.withKeyed(key, func(k *keyorder.Queue) { more = s.hasMore(t, key, k) }) {
 		return more

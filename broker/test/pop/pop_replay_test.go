@@ -134,6 +134,28 @@ func TestPopsReplayAQueueThatWasNotUsedLately(t *testing.T) {
 	}
 }
 
+func TestWayBackWakesANotification(t *testing.T) {
+	for _, way := range []string{"reset", "clone", "commit of a tool"} {
+		for _, scope := range []string{"none", "queue", "key"} {
+			runReplay(t, way+", order "+scope, func(t *testing.T, b *Instance) {
+				if scope == "key" {
+					b.SetOrderScope(scope)
+				}
+				b.SendKeyed(replayedMessages...)
+				for _, m := range popInScope(b, scope, 9) {
+					b.MustAck(m)
+				}
+				Elapse(periodicSave)
+				waiting := b.Dial().Begin(Request(codec.ReqNotification, &codec.NotificationRequestHeader{ConsumerGroup: "g",
+					Topic: "T", QueueID: -1, PollTime: 20_000, Order: scope != "none"}, nil))
+				Elapse(time.Second)
+				waysBack[way](t, b)
+				require.Equal(t, "true", AwaitFor(t, waiting, time.Second).Get("hasMsg"))
+			})
+		}
+	}
+}
+
 func TestLateCommitsRewindNoPops(t *testing.T) {
 	for _, sender := range []string{"member", "slave"} {
 		runReplay(t, sender, func(t *testing.T, b *Instance) {
