@@ -25,7 +25,8 @@ func (q *Pull) memberSubscription(cg *conn.Consumers) (ok bool, outcome pullOutc
 		}
 		sub, ambiguous = cg.Subscription(q.Header.Topic), cg.Variants(q.topic.Name) != nil
 		// The Go SDK's pulls name no version.
-		sure = sub != nil && !ambiguous && (version == 0 && !q.willNameFilter() || version == sub.Data.SubVersion || sub.All())
+		sure = sub != nil && !ambiguous &&
+			(version == 0 && !q.willNameFilter() || version != 0 && version == sub.Data.SubVersion || sub.All())
 	}
 	if !sure || !current(sub) {
 		r := clients.Reported(q.Conn, q.group.Name, q.topic.Name)

@@ -140,6 +140,18 @@ func dialReporter(t *testing.T, b *Instance, code *int, cd *body.ConsumerData) *
 	return c
 }
 
+func TestPullWithoutAVersionGetsNoOtherMembersFilter(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := VirtualBroker(t, "")
+		sendTagged(b, "A", "B")
+		b.Beat("next", Consumer(t, "g", 0, "T B"))
+		c := dialReporter(t, b, new(codec.RespSystemError), Consumer(t, "g", 0, "T A"))
+		require.Equal(t, codec.RespSubscriptionNotLatest, c.Do(sdkPull(codec.LanguageGo, 0)).Code)
+		c.Beat("old", Consumer(t, "g", 0, "T A"))
+		require.Equal(t, []string{"A"}, Bodies(t, c.Do(sdkPull(codec.LanguageGo, 0))))
+	})
+}
+
 func TestPullBeforeItsHeartbeatDuringADeploy(t *testing.T) {
 	var code int
 	f := func(name string, answer int, check func(*testing.T, *Peer)) {
