@@ -21,12 +21,43 @@ type requested struct {
 	mu    sync.RWMutex
 	table map[string]map[string]*request // group → topic
 	n     int
+	// filters counts the elements of all request.filters, up to MaxCompensated. A change needs mu.
+	filters atomic.Int32
 }
 
 // request is the last subscription of a group's pops of a topic.
 type request struct {
 	sub atomic.Pointer[Subscription]
 	at  atomic.Int64 // ms
+	// filters is nil while the recent pops agree. The slice is replaced under requested.mu, and never changed.
+	filters atomic.Pointer[[]*recentFilter]
+	expired bool // it has left the table; under requested.mu
+}
+
+// recentFilter is one of the different filters of a group's pops.
+type recentFilter struct {
+	sub      *Subscription
+	at       atomic.Int64 // ms
+	onReturn atomic.Pointer[func()]
+}
+
+// recent returns request.filters. q may be nil.
+func (q *request) recent() []*recentFilter {
+	if q != nil {
+		if list := q.filters.Load(); list != nil {
+			return *list
+		}
+	}
+	return nil
+}
+
+func (q *request) filter(sub *Subscription) *recentFilter {
+	for _, f := range q.recent() {
+		if f.sub.SameFilter(sub) {
+			return f
+		}
+	}
+	return nil
 }
 
 func (r *requested) find(group, topic string) *request {
@@ -35,8 +66,8 @@ func (r *requested) find(group, topic string) *request {
 	return r.table[group][topic]
 }
 
-// Compensate notes the subscription that a pop of a group brought. It allocates nothing when the group and the topic are
-// known.
+// Compensate notes the subscription that a pop of a group brought. It allocates nothing when the group, the topic and the
+// filter are known.
 func (m *ConsumerManager) Compensate(group, topic string, sub *Subscription) {
 	r, now := &m.requested, clock.Steady(m.clock)
 	q := r.find(group, topic)
@@ -45,8 +76,70 @@ func (m *ConsumerManager) Compensate(group, topic string, sub *Subscription) {
 			return
 		}
 	}
-	q.sub.Store(sub)
-	q.at.Store(now)
+	last, lastAt := q.sub.Swap(sub), q.at.Swap(now)
+	if q.filters.Load() == nil {
+		if last == nil || last == sub || last.SameFilter(sub) {
+			return
+		}
+		r.enterFilter(q, last, lastAt)
+	}
+	f := q.filter(sub)
+	if f == nil {
+		r.enterFilter(q, sub, now)
+		return
+	}
+	if f.at.Store(now); f.onReturn.Load() != nil {
+		if call := f.onReturn.Swap(nil); call != nil {
+			(*call)()
+		}
+	}
+}
+
+func (r *requested) enterFilter(q *request, sub *Subscription, at int64) {
+	hasRoom := func() bool { return len(q.recent()) < maxVariants && r.filters.Load() < MaxCompensated }
+	if !hasRoom() {
+		return
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if hasRoom() && !q.expired && q.filter(sub) == nil {
+		f := &recentFilter{sub: sub}
+		f.at.Store(at)
+		q.filters.Store(new(append(slices.Clone(q.recent()), f)))
+		r.filters.Add(1)
+	}
+}
+
+// RecentFilters returns the filters that a group's pops of a topic have brought within a member's lifetime, or nil unless
+// they differ. A pop does not name its member, so one consumer that has changed its filter has several too.
+func (m *ConsumerManager) RecentFilters(group, topic string) (subs []*Subscription) {
+	if m.requested.filters.Load() == 0 {
+		return nil
+	}
+	for _, f := range m.requested.find(group, topic).recent() {
+		subs = append(subs, f.sub)
+	}
+	return subs
+}
+
+// OnReturn makes the next pop with one of the RecentFilters call a function, in place of an earlier one. It must not wait.
+func (m *ConsumerManager) OnReturn(group, topic string, sub *Subscription, call func()) {
+	if f := m.requested.find(group, topic).filter(sub); f != nil {
+		f.onReturn.Store(&call)
+	}
+}
+
+// expireFilters forgets the filters that were last used before a time. The caller holds mu.
+func (r *requested) expireFilters(q *request, before int64) {
+	all := q.recent()
+	kept := slices.DeleteFunc(slices.Clone(all), func(f *recentFilter) bool { return f.at.Load() < before })
+	if q.expired || len(kept) == 0 || len(kept) == 1 && kept[0].onReturn.Load() == nil {
+		kept = nil
+		q.filters.Store(nil)
+	} else {
+		q.filters.Store(&kept)
+	}
+	r.filters.Add(int32(len(kept) - len(all)))
 }
 
 func (r *requested) enter(group, topic string) *request {
@@ -75,6 +168,11 @@ func (m *ConsumerManager) Find(group, topic string) *Subscription {
 			return s
 		}
 	}
+	return m.LastFilter(group, topic)
+}
+
+// LastFilter is the subscription of a group's last pop of a topic, or nil. It can be newer than the heartbeats'.
+func (m *ConsumerManager) LastFilter(group, topic string) *Subscription {
 	q := m.requested.find(group, topic)
 	if q == nil && codec.IsRetryTopic(topic) {
 		q = m.requested.find(group, codec.NormalTopicOf(topic, group))
@@ -95,14 +193,17 @@ func (m *ConsumerManager) PoppedTopics(group string) (out []string) {
 // ExpireCompensated forgets subscriptions of pops that have not come again for a time in ms (Java
 // subscriptionExpiredTimeout).
 func (m *ConsumerManager) ExpireCompensated(afterMillis int64) {
-	r, limit := &m.requested, clock.Steady(m.clock)-afterMillis
+	r, now := &m.requested, clock.Steady(m.clock)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for group, topics := range r.table {
 		for name, q := range topics {
-			if q.at.Load() < limit {
+			if q.expired = q.at.Load() < now-afterMillis; q.expired {
 				nested.Delete(r.table, group, name)
 				r.n--
+			}
+			if q.filters.Load() != nil {
+				r.expireFilters(q, now-m.expired.Milliseconds())
 			}
 		}
 	}

@@ -240,8 +240,18 @@ func (s *Session) position(ctx context.Context, m *Message, group string) (Deliv
 		return Delivery{State: PassedOver, Detail: s.textf("by another member's filter; to recover it: %s", reset)}, err
 	}
 	sub, filterKnown := g.Subscriptions[m.Topic]
-	if filterKnown && !codec.IsRetryTopic(m.Topic) && !Matches(sub, m) {
-		return Delivery{State: FilteredOut, Detail: s.textf("filter: %s", sub.Expression)}, nil
+	filters := g.Variants[m.Topic]
+	if filters == nil && filterKnown {
+		filters = []insight.Subscription{sub}
+	}
+	var rejecting []string
+	for _, f := range filters {
+		if !codec.IsRetryTopic(m.Topic) && !Matches(f, m) {
+			rejecting = append(rejecting, f.Expression)
+		}
+	}
+	if len(rejecting) > 0 && len(rejecting) == len(filters) {
+		return Delivery{State: FilteredOut, Detail: s.textf("filter: %s", strings.Join(rejecting, "; "))}, nil
 	}
 	if i < 0 {
 		return Delivery{State: Unknown, Detail: "the group broadcasts, or no longer reads this queue"}, err
@@ -254,6 +264,8 @@ func (s *Session) position(ctx context.Context, m *Message, group string) (Deliv
 		return Delivery{State: Waiting, Detail: "for the earlier messages of its key, or for a consumer"}, err
 	case finished && !filterKnown:
 		return Delivery{State: Consumed, Detail: "or filtered out: the subscription is not known"}, err
+	case finished && len(rejecting) > 0: // the member that wants it may have come later, or have changed its filter
+		return Delivery{State: Consumed, Detail: "or filtered out: the members' filters differ"}, err
 	case finished:
 		return Delivery{State: Consumed}, err
 	case m.Offset < q.Delivered && online:

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"skylark/broker/conn"
 	"skylark/broker/internal/refusal"
 	"skylark/broker/pop"
 	"skylark/broker/stats"
@@ -160,7 +161,8 @@ func (svc *Service) InspectGroup(h *insight.GroupHeader) (*insight.Group, error)
 	if svc.o.Groups.Get(h.Group) == nil && len(svc.o.Offsets.TopicsOf(h.Group)) == 0 {
 		return nil, refusal.Newf(codec.RespSubscriptionGroupNotExist, "group %s does not exist", h.Group)
 	}
-	g := &insight.Group{KnowsOwners: true, Subscriptions: map[string]insight.Subscription{}, Pulled: svc.PulledQueues(h.Group)}
+	g := &insight.Group{KnowsOwners: true, Subscriptions: map[string]insight.Subscription{}, Pulled: svc.PulledQueues(h.Group),
+		Variants: map[string][]insight.Subscription{}}
 	clientIDs := map[uint64]string{}
 	if members := svc.o.Consumers.Get(h.Group); members != nil {
 		g.Differing = members.Differing()
@@ -188,9 +190,28 @@ func (svc *Service) InspectGroup(h *insight.GroupHeader) (*insight.Group, error)
 	return g, nil
 }
 
+// filtersOf returns the different filters of a group's members and recent pops.
+func (svc *Service) filtersOf(group, topic string) (list []*conn.Subscription) {
+	c := svc.o.Consumers
+	all := slices.Concat(c.Get(group).Variants(topic), c.RecentFilters(group, topic))
+	for _, s := range append(all, c.Find(group, topic), c.LastFilter(group, topic)) {
+		if s != nil && !slices.ContainsFunc(list, s.SameFilter) {
+			list = append(list, s)
+		}
+	}
+	return list
+}
+
 func (svc *Service) inspectTopic(g *insight.Group, group, topic string, lastPulled *body.SubscriptionData) {
 	if s := cmp.Or(svc.Subscription(group, topic), lastPulled); s != nil {
 		g.Subscriptions[topic] = insight.Subscription{Type: s.ExpressionType, Expression: s.SubString}
+	}
+	var filters []insight.Subscription
+	for _, s := range svc.filtersOf(group, topic) {
+		filters = append(filters, insight.Subscription{Type: s.Data.ExpressionType, Expression: s.Data.SubString})
+	}
+	if len(filters) > 1 {
+		g.Variants[topic] = filters
 	}
 	g.Hidden = append(g.Hidden, svc.hiddenQueues(group, topic)...)
 	g.InRate += svc.o.Stats.TPS(stats.TopicPutNums, topic)

@@ -9,14 +9,17 @@ import (
 	"skylark/store"
 )
 
-// search finds the offsets in [from, to) that own leaves out and one of the others wants. It is a store.MessageFilter that
+// search finds the offsets in [from, to) that own leaves out and another filter wants. It is a store.MessageFilter that
 // selects only a record beyond that range, which ends the read.
 type search struct {
 	topic    string
 	own      store.MessageFilter
-	others   []*conn.Subscription
 	from, to codec.QueueOffset
+	// members are the filters of the heartbeats, and recent those of the pops.
+	members, recent []*conn.Subscription
+	// found is what a member wants, and doubtful is what only recent filters want.
 	found    []codec.QueueOffset
+	doubtful map[*conn.Subscription][]codec.QueueOffset
 }
 
 func (s *search) run(st *store.MessageStore, queueID int32) {
@@ -30,8 +33,9 @@ func (s *search) run(st *store.MessageStore, queueID int32) {
 }
 
 func (s *search) MatchQueueEntry(tagsCode int64) bool {
+	wants := func(other *conn.Subscription) bool { return other.MatchQueueEntry(tagsCode) }
 	return (s.own.NeedsRecord() || !s.own.MatchQueueEntry(tagsCode)) &&
-		slices.ContainsFunc(s.others, func(other *conn.Subscription) bool { return other.MatchQueueEntry(tagsCode) })
+		(slices.ContainsFunc(s.members, wants) || slices.ContainsFunc(s.recent, wants))
 }
 
 func (s *search) NeedsRecord() bool { return true }
@@ -48,9 +52,18 @@ func (s *search) MatchRecord(rec *codec.Record) bool {
 }
 
 func (s *search) judge(rec *codec.Record, at codec.QueueOffset) {
-	if at < s.to && !matches(s.own, rec) &&
-		slices.ContainsFunc(s.others, func(other *conn.Subscription) bool { return other.Err == nil && matches(other, rec) }) {
+	if at >= s.to || matches(s.own, rec) {
+		return
+	}
+	wants := func(other *conn.Subscription) bool { return other.Err == nil && matches(other, rec) }
+	if slices.ContainsFunc(s.members, wants) {
 		s.found = append(s.found, at)
+		return
+	}
+	for _, other := range s.recent {
+		if wants(other) {
+			s.doubtful[other] = append(s.doubtful[other], at)
+		}
 	}
 }
 

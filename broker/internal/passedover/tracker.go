@@ -5,6 +5,7 @@ package passedover
 import (
 	"encoding/json"
 	"log/slog"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -38,6 +39,7 @@ type Tracker struct {
 
 	mu     sync.Mutex
 	queues map[pop.GroupQueue]*tally
+	doubts map[doubt]*tally
 }
 
 type tally struct {
@@ -49,41 +51,70 @@ type tally struct {
 }
 
 // Watches reports whether Note may have to read. It does not wait.
-func (t *Tracker) Watches(group, topic string) bool { return t.variants(group, topic) != nil }
+func (t *Tracker) Watches(group, topic string) bool {
+	members, recent := t.variants(group, topic)
+	return members != nil || recent != nil
+}
 
-func (t *Tracker) variants(group, topic string) []*conn.Subscription {
+// variants returns the filters of a group's heartbeats and those of its recent pops, each only if they differ.
+func (t *Tracker) variants(group, topic string) (members, recent []*conn.Subscription) {
 	if t == nil {
-		return nil
+		return nil, nil
 	}
-	if members := t.Consumers.Get(group); members != nil && !members.Broadcasting() {
-		return members.Variants(codec.NormalTopicOf(topic, group))
+	c := t.Consumers.Get(group)
+	if c != nil && c.Broadcasting() {
+		return nil, nil
 	}
-	return nil
+	topic = codec.NormalTopicOf(topic, group)
+	return c.Variants(topic), t.Consumers.RecentFilters(group, topic)
 }
 
 // Note is told that a member has read the offsets [from, to) with its own filter. It may wait for the disk.
 func (t *Tracker) Note(q pop.GroupQueue, own store.MessageFilter, from, to codec.QueueOffset) {
-	others := t.variants(q.Group, q.Topic)
-	if others == nil {
+	members, recent := t.variants(q.Group, q.Topic)
+	if members == nil && recent == nil {
 		return
 	}
-	s := search{topic: q.Topic, own: own, others: others, from: from, to: to}
+	s := search{topic: q.Topic, own: own, members: members, recent: recent, from: from, to: to,
+		doubtful: map[*conn.Subscription][]codec.QueueOffset{}}
 	if s.run(t.Store, q.QueueID); len(s.found) > 0 && t.add(q, s.found) {
-		t.Log.Warn("a member has passed over messages that another one wants; move the group back to this offset once they agree",
-			"group", q.Group, "topic", q.Topic, "queueId", q.QueueID, "offset", int64(s.found[0]))
+		t.warn(q, s.found[0])
 	}
+	for filter, offsets := range s.doubtful {
+		if !t.suspect(q, filter, offsets) && t.add(q, offsets) { // a false alert is better than a silent loss
+			t.warn(q, offsets[0])
+		}
+	}
+}
+
+func (t *Tracker) warn(q pop.GroupQueue, first codec.QueueOffset) {
+	t.Log.Warn("a member has passed over messages that another one wants; move the group back to this offset once they agree",
+		"group", q.Group, "topic", q.Topic, "queueId", q.QueueID, "offset", int64(first))
 }
 
 func (t *Tracker) add(q pop.GroupQueue, offsets []codec.QueueOffset) (first bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	return t.update(q, func(c *tally) { c.add(offsets, t.Clock.Now()) })
+}
+
+// update changes the tally of a queue, and reports whether it is new. The caller holds mu.
+func (t *Tracker) update(q pop.GroupQueue, change func(*tally)) (first bool) {
 	c := t.queues[q]
 	if first = c == nil || t.expired(q, c); first {
-		c = &tally{last: -1, logEnd: t.Store.MaxPhyOffset()}
+		c = t.newTally()
 		if t.drop(t.expired); len(t.queues) >= maxQueues {
 			return true
 		}
 	}
+	change(c)
+	t.set(q, c)
+	return first
+}
+
+func (t *Tracker) newTally() *tally { return &tally{last: -1, logEnd: t.Store.MaxPhyOffset()} }
+
+func (c *tally) add(offsets []codec.QueueOffset, now time.Time) {
 	for _, at := range offsets {
 		i, known := slices.BinarySearch(c.offsets, at)
 		unlisted := i == maxOffsets || i == len(c.offsets) && c.count > int64(i)
@@ -93,10 +124,22 @@ func (t *Tracker) add(q pop.GroupQueue, offsets []codec.QueueOffset) (first bool
 		if !unlisted {
 			c.offsets = slices.Insert(c.offsets[:min(len(c.offsets), maxOffsets-1)], i, at)
 		}
-		c.count, c.last, c.at = c.count+1, max(c.last, at), t.Clock.Now()
+		c.count, c.last, c.at = c.count+1, max(c.last, at), now
 	}
-	t.set(q, c)
-	return first
+}
+
+// cut forgets the messages from an offset on, and reports whether any are left.
+func (c *tally) cut(to codec.QueueOffset) bool {
+	i, _ := slices.BinarySearch(c.offsets, to)
+	switch {
+	case i == 0:
+		return false
+	case i < len(c.offsets):
+		c.offsets, c.count, c.last = c.offsets[:i], int64(i), c.offsets[i-1]
+	case to <= c.last: // the offsets in between are not listed, so the count becomes an upper bound
+		c.count, c.last = min(c.count, int64(i)+int64(to-1-c.offsets[i-1])), to-1
+	}
+	return true
 }
 
 // drop removes some tallies. The caller holds mu.
@@ -137,17 +180,11 @@ func (t *Tracker) Reset(q pop.GroupQueue, to codec.QueueOffset) {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	c := t.queues[q]
-	if c == nil {
-		return
-	}
-	if i, _ := slices.BinarySearch(c.offsets, to); i == 0 {
-		t.set(q, nil)
-	} else if i < len(c.offsets) {
-		c.offsets, c.count, c.last = c.offsets[:i], int64(i), c.offsets[i-1]
-		t.set(q, c)
-	} else if to <= c.last { // the offsets in between are not listed, so the count becomes an upper bound
-		c.count, c.last = min(c.count, int64(i)+int64(to-1-c.offsets[i-1])), to-1
+	maps.DeleteFunc(t.doubts, func(d doubt, c *tally) bool { return d.GroupQueue == q && !c.cut(to) })
+	if c := t.queues[q]; c != nil && to <= c.last {
+		if !c.cut(to) {
+			c = nil
+		}
 		t.set(q, c)
 	}
 }
@@ -158,5 +195,6 @@ func (t *Tracker) Forget(group string) {
 		t.mu.Lock()
 		defer t.mu.Unlock()
 		t.drop(func(q pop.GroupQueue, _ *tally) bool { return q.Group == group })
+		maps.DeleteFunc(t.doubts, func(d doubt, _ *tally) bool { return d.Group == group })
 	}
 }

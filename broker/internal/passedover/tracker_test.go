@@ -5,6 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"skylark/broker/conn"
 	"skylark/broker/internal/servicetest"
 	"skylark/broker/pop"
 	"skylark/codec"
@@ -43,5 +44,30 @@ func TestCountsOutgrowTheKeptOffsetsAndEndWithAReset(t *testing.T) {
 		tracker.add(q, odd)
 		tracker.Forget("g")
 		require.Nil(t, tracker.Of(q, 0))
+	})
+}
+
+func TestDoubtsAreBoundedAndCountOnceForSeveralFilters(t *testing.T) {
+	servicetest.Run(t, "", func(t *testing.T, e *servicetest.Env) {
+		e.Put("m")
+		tracker := &Tracker{Store: e.Store, Clock: e.Clock, Consumers: new(conn.ConsumerManager)}
+		q, a, b := pop.GroupQueue{Topic: "T", Group: "g"}, new(conn.Subscription), new(conn.Subscription)
+		var all []codec.QueueOffset
+		for i := range codec.QueueOffset(2000) {
+			all = append(all, i)
+		}
+		require.True(t, tracker.suspect(q, a, all))
+		require.True(t, tracker.suspect(q, b, all))
+		require.Nil(t, tracker.Of(q, 0))
+		require.Len(t, tracker.confirm("g", "T", a), 1)
+		require.Empty(t, tracker.confirm("g", "T", b))
+		require.Equal(t, &insight.PassedOver{Count: 2000}, tracker.Of(q, 0))
+
+		for q.QueueID = range maxDoubts {
+			require.True(t, tracker.suspect(q, a, all[:1]))
+		}
+		require.False(t, tracker.suspect(q, b, all[:1]))
+		tracker.Forget("g")
+		require.Empty(t, tracker.confirm("g", "T", a))
 	})
 }

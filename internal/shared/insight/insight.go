@@ -43,6 +43,8 @@ type Group struct {
 	Pulled []PulledQueue `json:"pulled,omitempty"`
 	// Subscriptions are by topic. An offline group keeps those of its last pulls until the broker restarts.
 	Subscriptions map[string]Subscription `json:"subscriptions"`
+	// Variants are the filters of the members and of the recent pops, for each topic in which they differ.
+	Variants map[string][]Subscription `json:"variants,omitempty"`
 	// Differing are two members that subscribe differently, each with its subscriptions.
 	Differing []string `json:"differing,omitempty"`
 	// KnowsOwners is false in a view that was derived from Java's requests.

@@ -438,6 +438,7 @@ export default {
   'received and not acknowledged': '已接收，尚未确认',
   'for the earlier messages of its key, or for a consumer': '等待同一消息组中更早的消息，或等待消费者',
   'or filtered out: the subscription is not known': '也可能已被过滤：订阅关系未知',
+  "or filtered out: the members' filters differ": '也可能已被过滤：各成员的过滤器不同',
   'the group broadcasts, or no longer reads this queue': '消费组使用广播模式，或不再消费此队列',
   'not asked about yet': '尚未回查',
   'asked, no answer': '已回查，没有应答',

@@ -1,0 +1,133 @@
+package operations_test
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"skylark/broker/conn"
+	. "skylark/broker/internal/brokertest"
+	"skylark/codec"
+	"skylark/internal/ops"
+)
+
+func (f *fleet) popTag(tag string) []Popped {
+	got, _ := PopAnswer(f.T, f.a.Do(PopRequest("T", -1, 32, time.Hour, 0,
+		func(h *codec.PopMessageRequestHeader) { h.Exp, h.ExpType = tag, "TAG" })))
+	return got
+}
+
+// members joins group g with one connection for each subscription. The last is the newest.
+func (f *fleet) members(subscriptions ...string) {
+	for i, sub := range subscriptions {
+		f.a.Dial().Beat(fmt.Sprint("c", i), Consumer(f, "g", int64(i+1), sub))
+	}
+}
+
+// passedOver returns the count of group g that its diagnosis and its alert show.
+func (f *fleet) passedOver() (n int64) {
+	g, err := ops.NewSession(f.target).GetGroup(f.Context(), &ops.GroupArgs{Group: "g"})
+	require.NoError(f, err)
+	for _, q := range g.Queues {
+		if q.PassedOver != nil {
+			n += q.PassedOver.Count
+		}
+	}
+	return n
+}
+
+// skipTagA lets a pop of tag B move the group over 20 messages of tag A, which an earlier pop has asked for.
+func (f *fleet) skipTagA() {
+	f.popTag("A")
+	f.popTag("B")
+	f.a.SendN("T", 0, 20)
+	Elapse(time.Second)
+	require.Empty(f, f.popTag("B"))
+}
+
+var heartbeatsOfAAndB = map[string][]string{"current": {"T A", "T B"}, "none yet": nil, "outdated": {"T A", "T A"}}
+
+func TestMessagesPassedOverByPopsCountWhateverTheHeartbeatsSay(t *testing.T) {
+	for name, heartbeats := range heartbeatsOfAAndB {
+		t.Run(name, func(t *testing.T) {
+			twoBrokers(t, "", func(f *fleet) {
+				f.members(heartbeats...)
+				f.skipTagA()
+				Elapse(30 * time.Second) // a long poll
+				require.Empty(f, f.popTag("A"))
+				require.Contains(f, fmt.Sprint(f.findings()), "messages-passed-over: 20 messages")
+			})
+		})
+	}
+}
+
+func TestConsumerThatChangesItsFilterPassesNothingOver(t *testing.T) {
+	for _, heartbeats := range [][]string{nil, {"T A"}} {
+		twoBrokers(t, "", func(f *fleet) {
+			f.members(heartbeats...)
+			f.skipTagA()
+			f.popTag("B")
+			require.Zero(f, f.passedOver())
+			Elapse(conn.ExpiredTimeout + time.Second)
+			f.popTag("A")
+			require.Zero(f, f.passedOver(), "it has changed back")
+		})
+	}
+}
+
+func TestResetRecoversPassedOverMessagesBeforeTheyCount(t *testing.T) {
+	twoBrokers(t, "", func(f *fleet) {
+		f.skipTagA()
+		f.must("group reset", "group=g topic=T queue=0 toOffset=5")
+		require.Len(f, f.popTag("A"), 15)
+		require.EqualValues(f, 5, f.passedOver())
+	})
+}
+
+const wanted, unwanted = "7F0000010001000000000000000000AA", "7F0000010001000000000000000000CC"
+
+// delivery returns the state of a message of T in its only group.
+func (f *fleet) delivery(id string) ops.Delivery {
+	var a ops.TrackArgs
+	a.ID, a.Topic = id, "T"
+	track, err := ops.NewSession(f.target).TrackMessage(f.Context(), &a)
+	require.NoError(f, err)
+	require.Len(f, track.Groups, 1)
+	return track.Groups[0]
+}
+
+func TestStoryGoesByTheFiltersOfAllMembers(t *testing.T) {
+	for name, heartbeats := range heartbeatsOfAAndB {
+		for _, tag := range []string{"A", "B"} {
+			t.Run(name+"/"+tag, func(t *testing.T) {
+				twoBrokers(t, "", func(f *fleet) {
+					f.members(heartbeats...)
+					f.popTag("A")
+					f.popTag("B")
+					f.a.MustSend("T", 0, "TAGS\x01"+tag+"\x02UNIQ_KEY\x01"+wanted+"\x02", "m")
+					f.a.MustSend("T", 0, "TAGS\x01C\x02UNIQ_KEY\x01"+unwanted+"\x02", "m")
+					Elapse(time.Second)
+					require.Equal(f, ops.Waiting, f.delivery(wanted).State)
+					got := f.popTag(tag)
+					require.Len(f, got, 1)
+					require.Equal(f, ops.InFlight, f.delivery(wanted).State)
+					f.a.MustAck(got[0])
+					require.Equal(f, ops.Consumed, f.delivery(wanted).State)
+					require.Equal(f, ops.Delivery{Group: "g", State: ops.FilteredOut, Detail: "filter: A; B"}, f.delivery(unwanted))
+				})
+			})
+		}
+	}
+}
+
+func TestStoryGoesByAPopThatIsNewerThanTheHeartbeat(t *testing.T) {
+	twoBrokers(t, "", func(f *fleet) {
+		f.members("T B")
+		f.a.MustSend("T", 0, "TAGS\x01A\x02UNIQ_KEY\x01"+wanted+"\x02", "m")
+		Elapse(time.Second)
+		require.Len(f, f.popTag("A"), 1)
+		require.Equal(f, ops.InFlight, f.delivery(wanted).State)
+	})
+}
