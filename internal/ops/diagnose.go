@@ -27,6 +27,7 @@ const (
 	StuckOrderedMessage  Cause = "stuck-ordered-message"
 	HeldLimit            Cause = "held-limit"
 	BlockedKeys          Cause = "blocked-keys"
+	HotKey               Cause = "hot-key"
 	StuckMessage         Cause = "stuck-message"
 	RetryStorm           Cause = "retry-storm"
 	SlowConsumers        Cause = "slow-consumers"
@@ -58,6 +59,8 @@ var explanations = map[Cause]struct{ summary, advice string }{
 		"Fix the handler for this message, or reset the queue's offset past it."},
 	HeldLimit: {"A queue waits because too many messages are held behind their keys",
 		"Nothing is dropped. Fix or speed up the handler for those keys, or raise maxHeldMessages."},
+	HotKey: {"One key gets more messages than one consumer can finish",
+		"A key goes to one consumer at a time, so more members do not help. Speed up the handler, or split the key."},
 	BlockedKeys:   {"Some keys are blocked", "Fix the handler for these messages. Each holds back only its own key."},
 	RetryStorm:    {"Many messages fail and are retried", "Find out from the consumers' logs why the handler fails."},
 	SlowConsumers: {"The consumers are slower than the producers", "Speed up the handler, or add threads, members and queues."},
@@ -172,9 +175,9 @@ func (s *Session) recentRetries(ctx context.Context, g *Group) (n int64) {
 
 // movement sorts the queues that still have messages of the first observation.
 type movement struct {
-	unowned, limited, stuck, held, slow []Progress
-	in, out                             int64 // all queues
-	slowIn, slowOut                     int64
+	unowned, limited, stuck, held, hot, slow []Progress
+	in, out                                  int64 // all queues
+	slowIn, slowOut                          int64
 }
 
 // heldBack reports whether requests have waited for a broker's limit between two observations.
@@ -230,6 +233,8 @@ func compare(before, after *Group, storm bool) (m movement) {
 			m.unowned = append(m.unowned, q)
 		case heldBack(before, after, q.Broker) && (out > 0 || !q.Ordered || q.InFlight == 0 || was.InFlight == 0):
 			m.limited = append(m.limited, q)
+		case out > 0 && out <= in && hasHotKey(was, q, in):
+			m.hot = append(m.hot, q)
 		case after.Conflict != "" && !q.busy, after.onlyOffsetTrails(q):
 		case q.ByKey != nil && (q.ByKey.Full || q.Lag-q.behindBlockedKeys() <= in):
 		case out == 0 && q.Ordered && q.ByKey == nil && q.busy && was.busy:
@@ -248,6 +253,7 @@ func compare(before, after *Group, storm bool) (m movement) {
 
 func diagnose(before, after *Group, window time.Duration, retries int64) *Diagnosis {
 	storm := retries >= stormRetries && float64(retries) >= stormShare*after.OutRate*time.Minute.Seconds()
+	after = after.withKeysBlockedFor(window)
 	m := compare(before, after, storm)
 	rate := func(n int64) float64 { return float64(n) / window.Seconds() }
 	d := &Diagnosis{Group: after.Name, Lag: after.Lag, Members: len(after.Members), InRate: rate(m.in), OutRate: rate(m.out)}
@@ -259,7 +265,7 @@ func diagnose(before, after *Group, window time.Duration, retries int64) *Diagno
 		d.add(NoConsumer, nil, "")
 		d.addPassedOver(after)
 		d.addHidden(after)
-		d.addBlockedKeys(after, window)
+		d.addBlockedKeys(after)
 		return d
 	}
 	if len(after.differing) == 2 {
@@ -280,7 +286,8 @@ func diagnose(before, after *Group, window time.Duration, retries int64) *Diagno
 	if len(m.stuck) > 0 {
 		d.addStuck(m.stuck, window)
 	}
-	d.addBlockedKeys(after, window)
+	d.addBlockedKeys(after)
+	d.addHotKeys(m.hot)
 	if len(m.held) > 0 {
 		d.addHeld(m.held)
 	}

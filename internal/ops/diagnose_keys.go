@@ -1,8 +1,10 @@
 package ops
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -12,7 +14,22 @@ import (
 // maxNamedKeys is how many keys the text of a finding names. Its queues have more.
 const maxNamedKeys = 10
 
-// behindBlockedKeys counts the unfinished messages of the keys that the broker has listed.
+// withKeysBlockedFor returns a copy of g that lists only the keys whose first message has failed or was open that long.
+func (g *Group) withKeysBlockedFor(window time.Duration) *Group {
+	g = new(*g)
+	g.Queues = slices.Clone(g.Queues)
+	for i := range g.Queues {
+		if q := &g.Queues[i]; q.ByKey != nil {
+			q.ByKey = new(*q.ByKey)
+			q.ByKey.Blocked = slices.DeleteFunc(slices.Clone(q.ByKey.Blocked), func(b insight.BlockedKey) bool {
+				return b.Failures == 0 && b.OpenMillis < window.Milliseconds()
+			})
+		}
+	}
+	return g
+}
+
+// behindBlockedKeys counts the unfinished messages of the listed keys.
 func (p *Progress) behindBlockedKeys() (n int64) {
 	for _, b := range p.ByKey.Blocked {
 		n += 1 + b.Waiting
@@ -20,8 +37,27 @@ func (p *Progress) behindBlockedKeys() (n int64) {
 	return n
 }
 
-// addBlockedKeys names the keys whose first message has failed, or was open during the whole observation.
-func (d *Diagnosis) addBlockedKeys(g *Group, window time.Duration) {
+// hasHotKey reports whether most of a backlog waits for keys that are not blocked, and the same one was first in both
+// observations. Messages wait for their key only after a consumer has asked for more, so consumers are not lacking.
+func hasHotKey(was, q Progress, in int64) bool {
+	if was.ByKey == nil || q.ByKey == nil || was.ByKey.FirstKey == nil || q.ByKey.FirstKey == nil || q.ByKey.Full {
+		return false
+	}
+	key, blocked := *q.ByKey.FirstKey, q.behindBlockedKeys()
+	return key == *was.ByKey.FirstKey && q.Lag-blocked > in && 2*(q.ByKey.Held-blocked) > q.Lag-blocked &&
+		!slices.ContainsFunc(q.ByKey.Blocked, func(b insight.BlockedKey) bool { return b.Key == key })
+}
+
+// addHotKeys names the key of the queue in which the most messages wait.
+func (d *Diagnosis) addHotKeys(queues []Progress) {
+	if len(queues) > 0 {
+		q := slices.MaxFunc(queues, func(a, b Progress) int { return cmp.Compare(a.ByKey.Held, b.ByKey.Held) })
+		d.add(HotKey, queues, "{0} messages wait in queue {1} of {2} on {3}, the oldest for the key {4}", q.ByKey.Held, q.Queue,
+			q.Topic, q.Broker, strconv.Quote(*q.ByKey.FirstKey))
+	}
+}
+
+func (d *Diagnosis) addBlockedKeys(g *Group) {
 	var full, blocked []Progress
 	var names []string
 	var waiting int64
@@ -29,12 +65,9 @@ func (d *Diagnosis) addBlockedKeys(g *Group, window time.Duration) {
 		if q.ByKey == nil {
 			continue
 		}
-		if q.ByKey = new(*q.ByKey); q.ByKey.Full {
+		if q.ByKey.Full {
 			full = append(full, q)
 		}
-		q.ByKey.Blocked = slices.DeleteFunc(slices.Clone(q.ByKey.Blocked), func(b insight.BlockedKey) bool {
-			return b.Failures == 0 && b.OpenMillis < window.Milliseconds()
-		})
 		for _, b := range q.ByKey.Blocked {
 			names, waiting = append(names, fmt.Sprintf("%q (%s/%s/%d@%d)", b.Key, q.Topic, q.Broker, q.Queue, b.Offset)),
 				waiting+b.Waiting

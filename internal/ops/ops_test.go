@@ -6,6 +6,7 @@ import (
 
 	"skylark/codec"
 	"skylark/internal/rate"
+	"skylark/internal/shared/insight"
 
 	"github.com/stretchr/testify/require"
 )
@@ -62,6 +63,13 @@ func TestDiagnose(t *testing.T) {
 	f(500, 480, 20, plain, Healthy)
 	f(50, 10, 0, plain, SlowConsumers)
 	f(0, 10, 0, plain, CatchingUp)
+	openFor := func(millis int64) func(*Group, *Progress) {
+		return func(_ *Group, q *Progress) {
+			q.ByKey = &insight.KeyOrder{Blocked: []insight.BlockedKey{{OpenMillis: millis, Waiting: q.Lag - 1}}}
+		}
+	}
+	f(50, 10, 0, openFor(999), SlowConsumers)
+	f(50, 10, 0, openFor(1000), BlockedKeys)
 	f(0, 100, 5000, plain, RetryStorm)
 	f(5, 0, 0, func(g *Group, _ *Progress) { g.Members = nil }, NoConsumer)
 	f(0, 100, 0, func(g *Group, _ *Progress) { g.Members = nil }, Healthy)

@@ -182,6 +182,7 @@ func (svc *Service) InspectGroup(h *insight.GroupHeader) (*insight.Group, error)
 		if svc.watchOrder(h.Group, &q); q.ByKey != nil {
 			q.ByKey.Blocked = svc.blockedKeys(h.Group, &q, min(keysLeft, maxBlockedKeysOfQueue))
 			keysLeft -= len(q.ByKey.Blocked)
+			q.ByKey.FirstKey = svc.firstHeldKey(&q)
 		}
 		if g.Queues = append(g.Queues, q); q.ID == 0 {
 			svc.inspectTopic(g, h.Group, q.Topic, last.Filter)

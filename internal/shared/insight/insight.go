@@ -120,6 +120,8 @@ type KeyOrder struct {
 	Held int64 `json:"held"`
 	// FirstHeld is the first of them from GroupHeader.From on, or -1.
 	FirstHeld codec.QueueOffset `json:"firstHeld"`
+	// FirstKey is the key of that message, if it could be read. It is only in the response to SKYLARK_INSPECT_GROUP.
+	FirstKey *string `json:"firstKey,omitempty"`
 	// Full means that the queue waits, because it may hold no more.
 	Full bool `json:"full,omitempty"`
 	// Blocked has the oldest keys, and is only in the response to SKYLARK_INSPECT_GROUP.
