@@ -141,10 +141,13 @@ func (s *Session) planTopic(ctx context.Context, p *Plan, b Broker, spec *TopicS
 		return Invalidf("topic %q belongs to the broker", spec.Name)
 	}
 	action := s.textf("create topic %s: %d queues, %s", spec.Name, h.ReadQueueNums, permText(h.Perm))
+	// A queue goes if consumers no longer see it, or if it was only written and no longer is.
+	shrinks := old != nil && (h.ReadQueueNums < old.ReadQueueNums ||
+		max(h.ReadQueueNums, h.WriteQueueNums) < old.WriteQueueNums)
 	if old != nil {
 		action = s.textf("update topic %s: %s", spec.Name, differences(topicSpecOf(old), TopicSpec{Name: spec.Name,
 			Queues: &h.ReadQueueNums, WriteQueues: &h.WriteQueueNums, Perm: permText(h.Perm), Order: &h.Order}))
-		p.Destructive = p.Destructive || h.ReadQueueNums < old.ReadQueueNums // hides the messages of the other queues
+		p.Destructive = p.Destructive || shrinks // hides the messages of the other queues
 	}
 	if h.WriteQueueNums > h.ReadQueueNums {
 		s.warnf("topic %s takes messages in %d queues, but only %d are read", spec.Name, h.WriteQueueNums, h.ReadQueueNums)
@@ -160,7 +163,7 @@ func (s *Session) planTopic(ctx context.Context, p *Plan, b Broker, spec *TopicS
 	if action = strings.TrimSpace(action); loss != "" {
 		action = s.textf("%s; %s", action, loss)
 	}
-	if old != nil && h.ReadQueueNums < old.ReadQueueNums {
+	if shrinks {
 		if isCompacted(old) {
 			s.warnf("topic %s is compacted, and new readers will miss the keys of the removed queues", spec.Name)
 		}

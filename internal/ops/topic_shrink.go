@@ -21,6 +21,8 @@ type shrink struct {
 	before, after codec.CreateTopicRequestHeader
 	broadcasts    broadcastGroups
 	abandon       abandoned
+	// patience is how long the unread messages may stay as many.
+	patience time.Duration
 }
 
 // unread is what the groups have left in the queues that go.
@@ -44,8 +46,10 @@ func (u unread) phrase() *phrase {
 func (sh *shrink) plan(ctx context.Context, p *Plan, action string, drain bool) error {
 	sh.s.warnf("with fewer queues, the keys of %s move and can be consumed out of order once; let its mirrors "+
 		"catch up first", sh.after.Topic)
-	// The drain also opens the queues that were only written.
-	sh.before.ReadQueueNums = max(sh.before.ReadQueueNums, sh.before.WriteQueueNums)
+	// The drain also opens the queues that were only written, which consumers find with their next route.
+	if sh.patience = commitDelay; sh.before.WriteQueueNums > sh.before.ReadQueueNums {
+		sh.before.ReadQueueNums, sh.patience = sh.before.WriteQueueNums, commitDelay+routeTime
+	}
 	left, err := sh.unread(ctx)
 	if !drain {
 		if left.offline = nil; err == nil && left.messages > 0 {
@@ -282,7 +286,7 @@ func (sh *shrink) awaitDrained(ctx context.Context, p *Plan) ([]int64, error) {
 		}
 		if left.messages == 0 && time.Since(moved) > 4*commitDelay {
 			return nil, errorf("the broadcasting consumers of %s keep reconnecting; repeat the change", sh.after.Topic)
-		} else if left.messages > 0 && time.Since(moved) > commitDelay {
+		} else if left.messages > 0 && time.Since(moved) > sh.patience {
 			return nil, errorf("topic %s has %s. Producers leave those queues, which are still read; repeat the change "+
 				"when the groups have caught up, or use topic update with --abandon GROUP or --no-drain",
 				sh.after.Topic, left.phrase())

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	. "skylark/broker/internal/brokertest"
+	"skylark/codec"
 	"skylark/internal/ops"
 )
 
@@ -68,4 +69,51 @@ func TestDiagnosisNamesAPoppedMessageThatStaysOpen(t *testing.T) {
 		Elapse(time.Minute)
 		require.Equal(f, []string{"stuck-message: offset 7 of queue 1 of T on broker-a is not acknowledged"}, f.findings())
 	})
+}
+
+// fiveHiddenMessages puts them into the last queue of a topic with 2 read and 4 write queues.
+func fiveHiddenMessages(t *testing.T, test func(*fleet)) {
+	threeMessages(t, func(f *fleet) {
+		f.a.Commit("g", "T", 1, 3)
+		f.must("topic update", "topic=T brokers=broker-a writeQueues=4")
+		f.a.SendN("T", 3, 5)
+		Elapse(time.Second)
+		test(f)
+	})
+}
+
+func TestFewerWriteQueuesDrainThoseThatAreNotRead(t *testing.T) {
+	for change, want := range map[string][2]int32{"queues=2": {2, 2}, "queues=3": {3, 3}, "writeQueues=1": {2, 1},
+		"writeQueues=2": {2, 2}, "writeQueues=3": {2, 3}} {
+		params := "topic=T brokers=broker-a " + change
+		t.Run(change+" without a consumer", func(t *testing.T) {
+			fiveHiddenMessages(t, func(f *fleet) {
+				p, err := f.plan("topic update", params+" noDrain=true")
+				require.NoError(f, err)
+				require.True(f, p.Destructive)
+				require.Contains(f, p.Steps[0].Action, "hides 5 unread messages")
+				f.fails("topic update", params, "5 unread messages")
+				require.EqualValues(f, 5, f.a.LagOf("g"))
+			})
+		})
+		t.Run(change, func(t *testing.T) {
+			fiveHiddenMessages(t, func(f *fleet) {
+				p, err := f.plan("topic update", params)
+				require.NoError(f, err)
+				done := make(chan error, 1)
+				go func() { done <- p.Run(f.Context(), nil) }()
+				Elapse(50 * time.Second) // a client refreshes its route within 30 s, and rebalances within 20 s more
+				require.Empty(f, done)
+				got, _ := PopAnswer(f.T, f.a.Do(PopRequest("T", 3, 32, time.Hour, 0,
+					func(h *codec.PopMessageRequestHeader) { h.InitMode = codec.ConsumeInitModeMax })))
+				require.Len(f, got, 5)
+				for _, m := range got {
+					f.a.MustAck(m)
+				}
+				require.NoError(f, <-done)
+				c := f.a.Topics.Get("T").Config
+				require.Equal(f, want, [2]int32{c.ReadQueueNums, c.WriteQueueNums})
+			})
+		})
+	}
 }
