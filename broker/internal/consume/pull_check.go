@@ -91,7 +91,9 @@ func (q *Pull) ownSubscription() (ok bool, outcome pullOutcome) {
 	if err != nil {
 		return q.refusef(codec.RespSubscriptionParseFailed, 0, "parse the consumer's subscription failed: %v", err)
 	}
-	q.sub = sub
+	if q.sub = sub; q.first && q.isLite() && !q.Mirror { // after a failover it pulls before its heartbeat
+		q.svc.o.Consumers.Compensate(q.group.Name, q.topic.Name, sub)
+	}
 	return q.allowed()
 }
 

@@ -131,3 +131,22 @@ func TestStoryGoesByAPopThatIsNewerThanTheHeartbeat(t *testing.T) {
 		require.Equal(f, ops.InFlight, f.delivery(wanted).State)
 	})
 }
+
+func TestMessagesPassedOverByLitePullsCountBeforeAnyHeartbeat(t *testing.T) {
+	twoBrokers(t, "", func(f *fleet) {
+		f.a.CreateTopic("T", 2, 6)
+		f.a.Commit("g", "T", 0, 0)
+		pull := func(queue int, tag string) {
+			f.a.Do(PullWith("g", "T", queue, 0, func(h *codec.PullMessageHeader) {
+				h.SysFlag, h.Subscription = h.SysFlag|codec.PullFlagLitePull, []byte(tag)
+			}))
+		}
+		pull(1, "A")
+		f.a.SendN("T", 0, 20)
+		Elapse(time.Second)
+		pull(0, "B")
+		require.Zero(f, f.passedOver())
+		pull(1, "A")
+		require.EqualValues(f, 20, f.passedOver())
+	})
+}
