@@ -75,10 +75,16 @@ func (s *Service) BlockedKeys(q GroupQueue, most int) (list []BlockedKey) {
 		}
 	})
 	for i := range list {
-		_ = s.visitMessage(key, list[i].Offset, func(rec *codec.Record) { // without the name, the offset still helps
-			name, _ := rec.Property(codec.PropShardingKey)
-			list[i].Key = string(name)
-		})
+		list[i].Key, _ = s.KeyAt(q.Topic, q.QueueID, list[i].Offset) // without the name, the offset still helps
 	}
 	return list
+}
+
+// KeyAt returns the key of a message, unless that cannot be read. It may wait for the disk.
+func (s *Service) KeyAt(topic string, queueID int32, at codec.QueueOffset) (key string, ok bool) {
+	_ = s.visitMessage(queueKey{topic: topic, queueID: queueID}, at, func(rec *codec.Record) { // ok tells of an error
+		name, _ := rec.Property(codec.PropShardingKey)
+		key, ok = string(name), true
+	})
+	return key, ok
 }

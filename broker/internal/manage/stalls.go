@@ -9,9 +9,7 @@ import (
 	"skylark/broker/pop"
 	"skylark/codec"
 	"skylark/internal/clock"
-	"skylark/internal/innerbatch"
 	"skylark/internal/shared/insight"
-	"skylark/store"
 )
 
 // maxStalls bounds the ordered queues that are watched. Further ones never count as stalled.
@@ -82,38 +80,9 @@ func (svc *Service) firstHeldKey(q *insight.Queue) *string {
 	if q.ByKey.FirstHeld < 0 {
 		return nil
 	}
-	r := keyReader{topic: q.Topic, at: q.ByKey.FirstHeld}
-	var res store.GetResult
-	req := store.GetRequest{Topic: q.Topic, QueueID: q.ID, Offset: r.at, MaxMsgs: 1, Filter: &r, AllowCold: true}
-	svc.o.Store.Get(&req, &res)
-	res.Messages.Release()
-	return r.key
-}
-
-// keyReader is a store.MessageFilter that notes the key of one message.
-type keyReader struct {
-	topic string
-	at    codec.QueueOffset
-	key   *string
-}
-
-func (r *keyReader) MatchQueueEntry(int64) bool { return true }
-
-func (r *keyReader) NeedsRecord() bool { return true }
-
-func (r *keyReader) MatchRecord(rec *codec.Record) bool {
-	if rec.IsInnerBatch() && !codec.IsLMQ(r.topic) {
-		for entry := range innerbatch.Unpack(rec, r.at) {
-			r.note(&entry)
-			break
-		}
-	} else if rec.OffsetIn(r.topic) == r.at {
-		r.note(rec)
+	key, ok := svc.o.Pop.KeyAt(q.Topic, q.ID, q.ByKey.FirstHeld)
+	if !ok {
+		return nil
 	}
-	return true
-}
-
-func (r *keyReader) note(rec *codec.Record) {
-	key, _ := rec.Property(codec.PropShardingKey)
-	r.key = new(fmt.Sprintf("%.*s", maxKeyRunes, key))
+	return new(fmt.Sprintf("%.*s", maxKeyRunes, key))
 }
