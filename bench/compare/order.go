@@ -65,6 +65,7 @@ func (s *settings) measureOrder(ctx context.Context) error {
 	if t.Name != rocketMQ {
 		add(", order by key", "by_key", "key")
 		add(", order by key, one key blocked", "blocked", "key")
+		add(", order by key, one key in each response", "push", "key")
 		add(", no order", "plain", "")
 		count += s.orderBacklog() + roundMessages
 	}
@@ -134,7 +135,8 @@ func (g *orderedGroup) prepare(ctx context.Context, backlog int64) error {
 	config := body.NewSubscriptionGroupConfig(g.name)
 	if g.scope == "key" {
 		config.Attributes = map[string]string{"+order.scope": "key"}
-	} else {
+	}
+	if g.scope != "key" || g.name == "push" {
 		backlog = roundMessages / 2
 	}
 	err := g.client.CreateGroup(ctx, g.target.Addr, config)
@@ -188,10 +190,13 @@ func (g *orderedGroup) consume(ctx context.Context, handler time.Duration, enoug
 }
 
 func (g *orderedGroup) receive(ctx context.Context, most int32) (receipts []pop.Receipt, err error) {
-	req := ops.Request(codec.ReqPopMessage, &codec.PopMessageRequestHeader{ConsumerGroup: g.name, Topic: orderTopic,
+	asked := codec.PopMessageRequestHeader{ConsumerGroup: g.name, Topic: orderTopic,
 		QueueID: -1, MaxMsgNums: most, InvisibleTime: time.Hour.Milliseconds(), PollTime: 1000,
-		BornTime: time.Now().UnixMilli(), Order: g.scope != "", InitMode: codec.ConsumeInitModeMin})
-	resp, err := g.client.Do(ctx, g.target.Addr, req)
+		BornTime: time.Now().UnixMilli(), Order: g.scope != "", InitMode: codec.ConsumeInitModeMin}
+	if g.name == "push" { // as a proxy asks for a gRPC push consumer
+		asked.OneKey = new(true)
+	}
+	resp, err := g.client.Do(ctx, g.target.Addr, ops.Request(codec.ReqPopMessage, &asked))
 	var h codec.PopMessageResponseHeader
 	if client.IsResponse(err, codec.RespPollingTimeout) {
 		return nil, nil
