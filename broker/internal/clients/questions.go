@@ -15,7 +15,7 @@ import (
 )
 
 // The broker asks a consumer for a Report when a request needs a fact that no heartbeat has brought: its filter, its start,
-// or its limit of retries.
+// its limit of retries, or what it has polled.
 //
 // Apache's Java and Go SDKs always answer, so their silence only means that they are slow. It must never make a broadcaster
 // skip messages. Other programs may ignore the question, and must be served all the same.

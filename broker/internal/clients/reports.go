@@ -8,6 +8,7 @@ import (
 	"skylark/broker/conn"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/reactor"
 )
 
 const (
@@ -45,6 +46,8 @@ type Report struct {
 	// Unread has the queues from which it has got no message since it took them. It is true for those that it took at
 	// its start. It may have held and read the others before.
 	Unread map[int32]bool
+	// cachedFrom has the first offset of each queue whose messages wait in the client.
+	cachedFrom map[int32]codec.QueueOffset
 	// partial says that Stored and Unread had no room for all queues. Each may then be unread.
 	partial bool
 	// Postponed says that the client cannot answer yet. That holds for at most HeartbeatWaitMillis.
@@ -59,7 +62,8 @@ type Report struct {
 
 // readReport leaves out what differs between topics if the report is shared.
 func (svc *Service) readReport(info *body.ConsumerRunningInfo, asked Question, shared bool) Report {
-	r := Report{Unread: map[int32]bool{}, Stored: map[int32]codec.QueueOffset{}, partial: shared}
+	r := Report{Unread: map[int32]bool{}, Stored: map[int32]codec.QueueOffset{}, partial: shared,
+		cachedFrom: map[int32]codec.QueueOffset{}}
 	r.Declined, r.RetryLimit = len(info.SubscriptionSet) == 0, DefaultRetryLimit
 	if n, err := strconv.ParseInt(info.Properties["maxReconsumeTimes"], 10, 32); err == nil && n != -1 {
 		r.RetryLimit = max(int32(n), 1)
@@ -94,7 +98,9 @@ func (svc *Service) readReport(info *body.ConsumerRunningInfo, asked Question, s
 			r.adjustClock(asked.millis - q.LastPullTimestamp)
 		}
 		if r.partial = shared || len(r.Stored) >= maxUnread; !r.partial {
-			r.Stored[mq.QueueID] = codec.QueueOffset(q.CommitOffset)
+			if r.Stored[mq.QueueID] = codec.QueueOffset(q.CommitOffset); q.CachedMsgCount > 0 {
+				r.cachedFrom[mq.QueueID] = codec.QueueOffset(q.CachedMsgMinOffset)
+			}
 			if blind || early || isUnread(q) {
 				r.Unread[mq.QueueID] = !blind && isUnread(q) && q.LastLockTimestamp-created <= startMillis
 			}
@@ -147,6 +153,14 @@ func (r Report) LiteStart(id int32, heartbeatAt, firstPullAt int64) int64 {
 	}
 	since := max(r.Subscribed, firstPullAt-maxDiscoveryMillis)
 	return min(since, cmp.Or(heartbeatAt, since))
+}
+
+// HasPolled reports whether a client's last answer shows no waiting message before an offset. That of Java 4 never does. An SDK
+// that has not answered may still have some.
+func HasPolled(c reactor.Conn, group, topic string, id int32, before codec.QueueOffset) bool {
+	r := Reported(c, group, topic)
+	from, cached := r.cachedFrom[id]
+	return (!cached || from >= before) && (r.cachedFrom != nil || !SessionOf(c).sdk.Load())
 }
 
 // isUnread relies on the Java and Go clients, which set both times when they take a queue.

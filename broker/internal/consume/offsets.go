@@ -75,7 +75,14 @@ func (svc *Service) undoesReset(c clients.Peer, h *codec.UpdateConsumerOffsetReq
 		return false
 	}
 	from := resets.Client{Remote: c.RemoteAddr(), Tool: svc.isTool(c, h.ConsumerGroup, oneway)}
-	return svc.o.Resets.Undoes(queueOf(h), from, h.CommitOffset, oneway)
+	q, at := queueOf(h), h.CommitOffset
+	undoes, ask := svc.o.Resets.Undoes(q, from, at, oneway)
+	if ask {
+		svc.o.Clients.Ask(clients.Question{Conn: c.Conn, Group: q.Group, Topic: q.Topic, QueueID: q.QueueID}, func() {
+			svc.o.Resets.NotePolled(q, from.Remote, clients.HasPolled(c.Conn, q.Group, q.Topic, q.QueueID, at))
+		})
+	}
+	return undoes
 }
 
 func queueOf(h *codec.UpdateConsumerOffsetRequestHeader) pop.GroupQueue {

@@ -2,6 +2,7 @@ package resets
 
 import (
 	"hash/maphash"
+	"net/netip"
 	"sync"
 
 	"skylark/broker/pop"
@@ -9,8 +10,8 @@ import (
 	"skylark/internal/clock"
 )
 
-// pollMillis is how long a lite pull consumer is given to poll what it has fetched again. Its old commits look like the end
-// of the replay, so a longer time would hold up real progress.
+// pollMillis is how long a lite pull consumer is given to finish what it has polled, and to poll it if it cannot tell. Its old
+// commits look like the end of the replay, so a longer time would hold up real progress.
 const pollMillis = 30_000
 
 // span has the offsets that a group's consumers may have had at a reset, from the committed one to the fetched one.
@@ -70,19 +71,42 @@ func (t *Table) oldOffsets(q pop.GroupQueue) span {
 
 // Undoes reports whether a commit may date from before its sender followed a reset. A pull at the new offset does not rule
 // that out: a lite pull consumer commits its old offset until the application polls the new messages. The first commit that
-// moves the group ends the doubt.
-func (t *Table) Undoes(q pop.GroupQueue, c Client, at codec.QueueOffset, oneway bool) bool {
+// moves the group ends the doubt. If ask is true, only the sender can tell, and the caller must pass its answer to NotePolled.
+func (t *Table) Undoes(q pop.GroupQueue, c Client, at codec.QueueOffset, oneway bool) (undoes, ask bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	switch r := t.held(q); {
+	r := t.held(q)
+	fetched, _ := t.offsets.QueryPull(q.Group, q.Topic, q.QueueID)
+	switch {
 	case r == nil:
-		return false
+		return false, false
 	case !r.Heard: // the push consumers of Java 4 and Go follow an answer only after 10 s
-		return r.tells == 0 || r.tells < maxTells && !c.Tool
-	case !oneway, at == r.At, at < r.Old.From, at > r.Old.To:
-		return false
-	default:
-		fetched, _ := t.offsets.QueryPull(q.Group, q.Topic, q.QueueID)
-		return at < r.At || at > fetched || c.Remote == r.ledLite && clock.Steady(t.clock)-r.since < pollMillis
+		return r.tells == 0 || r.tells < maxTells && !c.Tool, false
+	case !oneway && c.Remote != r.ledLite, at == r.At, at < r.Old.From, at > r.Old.To:
+		return false, false
+	case at < r.At, at > fetched:
+		if c.Remote == r.ledLite && at > fetched {
+			t.prolong(q, r)
+		}
+		return true, false
 	}
+	doubtful := c.Remote == r.ledLite && (!r.polled || clock.Steady(t.clock)-r.since < pollMillis)
+	return doubtful, doubtful
+}
+
+// NotePolled records whether a lite pull consumer has polled what it has fetched again.
+func (t *Table) NotePolled(q pop.GroupQueue, remote netip.AddrPort, polled bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if r := t.held(q); r != nil && r.Heard && r.ledLite == remote {
+		if r.polled = polled; !polled {
+			t.prolong(q, r)
+		}
+	}
+}
+
+// prolong keeps a reset whose replay is not finished from expiring, here and on the replicas. The caller holds mu.
+func (t *Table) prolong(q pop.GroupQueue, r *reset) {
+	r.since, r.polled = clock.Steady(t.clock), false
+	t.set(reader{GroupQueue: q}, r)
 }

@@ -1,15 +1,18 @@
 package messaging_test
 
 import (
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	. "skylark/broker/internal/brokertest"
 	"skylark/broker/internal/local"
 	"skylark/codec"
+	"skylark/codec/body"
 )
 
 func rewind(b *Instance) {
@@ -193,6 +196,13 @@ func TestResetOutlastsTheOldCommitsOfALitePullConsumer(t *testing.T) {
 		require.Equal(t, 90, autoCommit(b, c, 90))
 	})
 	f("another member", 90, 80, func(t *testing.T, b *Instance, _ *Peer) { require.Equal(t, 90, autoCommit(b, b.Dial(), 90)) })
+	f("a long pause in the replay", 90, 0, func(t *testing.T, b *Instance, c *Peer) {
+		for range 30 {
+			Elapse(30 * time.Second)
+			c.Beat("a", Consumer(t, "g", 1, "T *"))
+			require.Zero(t, autoCommit(b, c, 90))
+		}
+	})
 	f("a seek", 10, 90, func(t *testing.T, b *Instance, c *Peer) {
 		c.Do(LitePull(0, 9))
 		require.Equal(t, 9, autoCommit(b, c, 9))
@@ -214,6 +224,72 @@ func TestResetOutlastsTheOldCommitsOfALitePullConsumer(t *testing.T) {
 		require.Zero(t, autoCommit(b, b.Dial(), 90))
 		Elapse(time.Minute)
 		require.Equal(t, 90, autoCommit(b, b.Dial(), 90))
+	})
+}
+
+// Its old offset is also the end of the replay, so only the consumer can tell the two apart.
+func TestResetWaitsUntilALitePullConsumerHasPolledTheReplay(t *testing.T) {
+	type change func(b *Instance, c *Peer, dial func(*Instance) *Peer) (*Instance, *Peer)
+	f := func(name string, answers bool, meanwhile change) {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var polled atomic.Bool
+				hb := Heartbeat("a", Consumer(t, "g", 1, "T *"))
+				hb.ProducerDataSet = []*body.ProducerData{{GroupName: codec.InnerProducerGroup}}
+				dial := func(b *Instance) *Peer {
+					c := b.Dial()
+					c.Serve = func(req *codec.Command) *codec.Command {
+						cache := &body.ProcessQueueInfo{}
+						if req.Code != codec.ReqGetConsumerRunningInfo || !answers && !polled.Load() {
+							return nil
+						} else if !polled.Load() {
+							cache.CachedMsgCount, cache.CachedMsgMaxOffset = 5, 4
+						}
+						resp, err := codec.NewResponse(req, codec.RespSuccess, ""), error(nil)
+						resp.Body, err = body.Encode(&body.ConsumerRunningInfo{SubscriptionSet: hb.ConsumerDataSet[0].SubscriptionDataSet,
+							MQTable: map[body.MessageQueue]*body.ProcessQueueInfo{{Topic: "T", BrokerName: "broker-a"}: cache}})
+						assert.NoError(t, err)
+						return resp
+					}
+					Permitted(t, c.TryBeat(hb))
+					return c
+				}
+				b := VirtualBroker(t, "")
+				b.SendN("T", 0, 5)
+				c := dial(b)
+				require.Equal(t, 5, autoCommit(b, c, 5))
+				rewind(b)
+				require.Equal(t, AllFive, c.ReadFrom(5))
+				b, c = meanwhile(b, c, dial)
+				commitFor := func(d time.Duration) (committed int) {
+					for range d / (5 * time.Second) {
+						Elapse(5 * time.Second)
+						Permitted(t, c.TryBeat(hb))
+						c.Do(LitePull(0, 5))
+						committed = autoCommit(b, c, 5)
+					}
+					return committed
+				}
+				require.Zero(t, commitFor(15*time.Minute))
+				polled.Store(true)
+				require.Equal(t, 5, commitFor(45*time.Second))
+			})
+		})
+	}
+	nothing := func(b *Instance, c *Peer, _ func(*Instance) *Peer) (*Instance, *Peer) { return b, c }
+	f("unpolled", true, nothing)
+	f("frozen", false, nothing)
+	f("synchronous commit", true, func(b *Instance, c *Peer, _ func(*Instance) *Peer) (*Instance, *Peer) {
+		c.Commit("g", "T", 0, 5)
+		return b, c
+	})
+	f("reconnect", true, func(b *Instance, c *Peer, dial func(*Instance) *Peer) (*Instance, *Peer) {
+		c.Close()
+		return b, dial(b)
+	})
+	f("restart", true, func(b *Instance, _ *Peer, dial func(*Instance) *Peer) (*Instance, *Peer) {
+		b = b.Restart()
+		return b, dial(b)
 	})
 }
 
