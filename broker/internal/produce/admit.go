@@ -2,6 +2,7 @@ package produce
 
 import (
 	"errors"
+	"strconv"
 	"time"
 
 	"skylark/broker/internal/refusal"
@@ -110,7 +111,7 @@ func (svc *Service) retryOrDeadLetter(h *codec.SendMessageHeader, t *topic.Topic
 	if h.HasMax {
 		limit = h.MaxReconsumeTimes
 	}
-	if h.ReconsumeTimes <= limit && !svc.o.Locks.AnyHeld(g.Name) {
+	if h.ReconsumeTimes <= limit && !orderlyGivesUp(h) && !svc.o.Locks.AnyHeld(g.Name) {
 		return t, false, nil
 	}
 	dlq, err := svc.o.Topics.CreateInSendBack(codec.DLQTopic(g.Name), 1, codec.PermRead|codec.PermWrite, false,
@@ -119,6 +120,15 @@ func (svc *Service) retryOrDeadLetter(h *codec.SendMessageHeader, t *topic.Topic
 		return nil, false, refusal.Newf(codec.RespSystemError, "topic[%s] not exist: %v", codec.DLQTopic(g.Name), err)
 	}
 	return dlq, true, nil
+}
+
+// orderlyGivesUp knows the last send of Java 4's orderly consumer. Others raise the count after they have chosen the level.
+func orderlyGivesUp(h *codec.SendMessageHeader) bool {
+	if !h.HasMax || h.ReconsumeTimes != h.MaxReconsumeTimes {
+		return false
+	}
+	level, _ := codec.LookupProperty(h.Properties.AppendValue(nil), codec.PropDelayTimeLevel)
+	return string(level) == strconv.Itoa(3+int(h.ReconsumeTimes))
 }
 
 // isDeadLetterOf reports whether a consumer has read a message from the given dead letter topic.

@@ -158,6 +158,27 @@ func TestResentDeadLetterKeepsItsTopic(t *testing.T) {
 	})
 }
 
+// A consumer may send a failed message to its retry topic at any broker, also one where its group holds no lock.
+func TestOrderlyConsumerThatGivesUpMakesADeadLetter(t *testing.T) {
+	f := func(name string, retries int32, level string, wantDead int) {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				b := StartPopBroker(t, "")
+				b.CreateGroup("g", nil)
+				Permitted(t, b.Do(SendWith(codec.RetryTopic("g"), []byte("bad"), func(h *codec.SendMessageHeader) {
+					h.ReconsumeTimes, h.MaxReconsumeTimes, h.HasMax = retries, 3, true
+					h.Properties.Value = []byte("RETRY_TOPIC\x01T\x02DELAY\x01" + level + "\x02")
+				})))
+				Elapse(time.Second)
+				require.Len(t, b.DeadLetters("g"), wantDead)
+			})
+		})
+	}
+	f("orderly Java 4", 3, "6", 1)
+	f("orderly Java 5", 4, "6", 1)
+	f("last retry of a concurrent consumer", 3, "5", 0)
+}
+
 func TestCleanCloseCountsNoAttempt(t *testing.T) {
 	b := StartGRPC(t, "timerPrecisionMs=100\nreviveInterval=100\n", "invisibleTimeMillisWhenClear=0")
 	for i := range 5 {
