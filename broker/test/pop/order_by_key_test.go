@@ -76,7 +76,7 @@ func TestQueueWaitsAtTheLimitOfHeldMessages(t *testing.T) {
 		b.SendKeyed("a:a1", "a:a2", "a:a3", "a:a4", "b:b1")
 		first := expectOrdered(b, 1, "a1")
 		expectOrdered(b, 32)
-		require.Equal(t, &insight.KeyOrder{Held: 2, FirstHeld: 1, Full: true}, firstQueue(b).ByKey)
+		require.Equal(t, &insight.KeyOrder{Held: 2, FirstHeld: 1, FirstKey: new("a"), Full: true}, firstQueue(b).ByKey)
 		require.EqualValues(t, 5, b.LagOf("g"))
 		ackEach(b, first)
 		ackEach(b, expectOrdered(b, 32, "a2", "a3"))
