@@ -9,6 +9,8 @@ var knownFailures = map[string]string{
 	"go-remoting/retry-refused":        "the client takes the refusal of a send-back for a success",
 	"java-5.3/pop-push-old":            "the client acknowledges an old message that has failed",
 	"java-5.5/pop-push-old":            "the client acknowledges an old message that has failed",
+	"java-5.3/pop-push-young":          "the client acknowledges a message beyond its limit of retries",
+	"java-5.5/pop-push-young":          "the client acknowledges a message beyond its limit of retries",
 	"mqadmin-4.9/clusterList":          "reads the runtime key getTransferedTps, which 5.x spells right",
 	"mqadmin-4.9/exportMetrics":        "reads the runtime key getTransferedTps, which 5.x spells right",
 	"mqadmin-5.5/exportMetadata":       "cannot parse the mapping of a static topic",

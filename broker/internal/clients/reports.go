@@ -2,6 +2,7 @@ package clients
 
 import (
 	"cmp"
+	"math"
 	"strconv"
 	"strings"
 
@@ -39,8 +40,8 @@ type Report struct {
 	Started int64
 	// Subscribed takes its place for a broadcasting lite pull consumer.
 	Subscribed int64
-	// RetryLimit is the consumer's maxReconsumeTimes, but at least 1. It is 0 until the client has answered.
-	RetryLimit int32
+	// RetryLimit is the consumer's maxReconsumeTimes, or the largest number if it has none. It is nil until it has answered.
+	RetryLimit *int32
 	// Stored has the offset that it had stored for each queue when it first named that, or -1.
 	Stored map[int32]codec.QueueOffset
 	// Unread has the queues from which it has got no message since it took them. It is true for those that it took at
@@ -64,10 +65,7 @@ type Report struct {
 func (svc *Service) readReport(info *body.ConsumerRunningInfo, asked Question, shared bool) Report {
 	r := Report{Unread: map[int32]bool{}, Stored: map[int32]codec.QueueOffset{}, partial: shared,
 		cachedFrom: map[int32]codec.QueueOffset{}}
-	r.Declined, r.RetryLimit = len(info.SubscriptionSet) == 0, DefaultRetryLimit
-	if n, err := strconv.ParseInt(info.Properties["maxReconsumeTimes"], 10, 32); err == nil && n != -1 {
-		r.RetryLimit = max(int32(n), 1)
-	}
+	r.Declined, r.RetryLimit = len(info.SubscriptionSet) == 0, new(retryLimitOf(info))
 	var version int64
 	for _, sd := range info.SubscriptionSet {
 		if !shared && sd != nil && sd.Topic == asked.Topic && sd.SubVersion >= asked.Version &&
@@ -107,6 +105,17 @@ func (svc *Service) readReport(info *body.ConsumerRunningInfo, asked Question, s
 		}
 	}
 	return r
+}
+
+func retryLimitOf(info *body.ConsumerRunningInfo) int32 {
+	switch n, err := strconv.ParseInt(info.Properties["maxReconsumeTimes"], 10, 32); {
+	case err != nil:
+		return math.MaxInt32
+	case n == -1:
+		return DefaultRetryLimit
+	default:
+		return max(int32(n), 0)
+	}
 }
 
 // adjustClock converts the client's times, given the apparent age in ms of its pull.

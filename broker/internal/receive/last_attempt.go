@@ -2,6 +2,7 @@ package receive
 
 import (
 	"encoding/binary"
+	"math"
 	"slices"
 
 	"skylark/broker/internal/clients"
@@ -9,8 +10,9 @@ import (
 	"skylark/codec"
 )
 
-// Java's remoting push consumer acknowledges a failed message that has had its maxReconsumeTimes retries and is four hours
-// old. The broker would take that for a success, and make no dead letter. So it shows such a consumer one retry less.
+// Java's remoting push consumer acknowledges a message that has had more than its maxReconsumeTimes retries, and one that
+// fails after as many when it is four hours old. The broker would take that for a success, and make no dead letter. So it
+// shows such a consumer a lower count.
 const (
 	// riskyAgeMillis leaves an hour for the client's clock.
 	riskyAgeMillis = 3 * 60 * 60 * 1000
@@ -18,59 +20,55 @@ const (
 	pushPollMillis = 15_000
 )
 
-// replyFound responds with messages. Before the first old retry, it asks the consumer for its limit.
+// replyFound responds with messages. Before the first retry, it asks the consumer for its limit.
 func (q *poll) replyFound(resp *pop.Response) {
-	counts := q.oldRetryCounts(resp)
-	if counts == nil {
+	if q.req.Order || !slices.ContainsFunc(resp.Taken, func(t pop.Taken) bool { return codec.IsRetryTopic(t.Topic) }) ||
+		!q.mayBeRemotingPush() {
 		q.replyConfirmed(resp)
 		return
 	}
 	kept := *resp
 	resp.Body = nil // it is not reused
 	reply := func() {
-		most := uint32(q.clientRetryLimit() - 1)
-		for _, count := range counts {
-			binary.BigEndian.PutUint32(count, min(binary.BigEndian.Uint32(count), most))
-		}
+		q.hideLastAttempts(&kept)
 		q.replyConfirmed(&kept)
 	}
-	if clients.Reported(q.conn, q.req.Group, q.req.Topic).RetryLimit > 0 || !q.mayBeSDK() ||
+	if !q.mayBeSDK() || clients.Reported(q.conn, q.req.Group, q.req.Topic).RetryLimit != nil ||
 		!q.svc.o.Clients.Ask(clients.Question{Conn: q.conn, Group: q.req.Group, Topic: q.req.Topic, Insists: true}, reply) {
 		reply()
 	}
 }
 
-// oldRetryCounts returns the fields with the count of retries in the records that the consumer might discard.
-func (q *poll) oldRetryCounts(resp *pop.Response) (counts [][]byte) {
-	if q.req.Order || !slices.ContainsFunc(resp.Taken, func(t pop.Taken) bool { return codec.IsRetryTopic(t.Topic) }) ||
-		!q.mayBeRemotingPush() {
-		return nil
-	}
+func (q *poll) hideLastAttempts(resp *pop.Response) {
+	young, old := q.mostShownRetries()
 	for rest := resp.Body; len(rest) > 0; {
 		rec, err := codec.ParseRecord(rest, false)
 		if err != nil {
-			break
+			return
 		}
-		if rec.ReconsumeTimes > 0 && resp.PopTime+q.req.Invisible-rec.BornTimestamp > riskyAgeMillis {
-			counts = append(counts, rest[reconsumeTimesAt(&rec):])
+		most := young
+		if resp.PopTime+q.req.Invisible-rec.BornTimestamp > riskyAgeMillis {
+			most = old
 		}
+		binary.BigEndian.PutUint32(rest[reconsumeTimesAt(&rec):], uint32(min(rec.ReconsumeTimes, most)))
 		rest = rest[rec.TotalSize:]
 	}
-	return counts
 }
 
-// clientRetryLimit is the lowest possible one for an SDK that has not named its own yet.
-func (q *poll) clientRetryLimit() int32 {
-	if limit := clients.Reported(q.conn, q.req.Group, q.req.Topic).RetryLimit; limit > 0 {
-		return limit
-	} else if q.mayBeSDK() {
-		return 1
+// mostShownRetries assumes the lowest limit for an SDK that has not named its own yet.
+func (q *poll) mostShownRetries() (young, old int32) {
+	switch limit := clients.Reported(q.conn, q.req.Group, q.req.Topic).RetryLimit; {
+	case !q.mayBeSDK(): // it may be one behind RocketMQ's proxy
+		return math.MaxInt32, clients.DefaultRetryLimit - 1
+	case limit == nil:
+		return 0, 0
+	default:
+		return *limit, max(*limit-1, 0)
 	}
-	return clients.DefaultRetryLimit
 }
 
 func (q *poll) mayBeSDK() bool {
-	return clients.SessionOf(q.conn).IsSDK(q.pollsLikePush, q.svc.o.Clock)
+	return q.pollsLikePush && clients.SessionOf(q.conn).IsSDK(true, q.svc.o.Clock)
 }
 
 // reconsumeTimesAt is the position of that field in a stored record.

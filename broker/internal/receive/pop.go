@@ -85,9 +85,10 @@ type poll struct {
 // Pop takes messages and makes them invisible, waiting up to h.PollTime for some to arrive. Unless it returns an error or
 // c closes, it calls done once, possibly before it returns. If done is nil, it only registers the subscription.
 func (svc *Service) Pop(h *codec.PopMessageRequestHeader, c reactor.Conn, caller *access.Caller,
-	done func(Result, error)) error {
+	language codec.LanguageCode, done func(Result, error)) error {
 	q, err := svc.newPoll(h, c, caller, done)
 	if err == nil && done != nil {
+		q.pollsLikePush = language == codec.LanguageJava && h.PollTime == pushPollMillis
 		q.serve(h.PollTime <= 0, &rate.Grant{})
 	}
 	return err
@@ -156,7 +157,7 @@ func (svc *Service) newPoll(h *codec.PopMessageRequestHeader, c reactor.Conn, ca
 		return nil, refusal.Newf(codec.RespInvalidParameter,
 			"group %q cannot pop: with a slash in its name it can have no topics for retries and dead letters", g.Name)
 	}
-	q := &poll{svc: svc, conn: c, done: done, topic: t, group: g, caller: caller, pollsLikePush: h.PollTime == pushPollMillis,
+	q := &poll{svc: svc, conn: c, done: done, topic: t, group: g, caller: caller,
 		bytes:    consume.ParkedBytes(len(h.AttemptID)+len(h.LiteClient), len(h.Exp)),
 		deadline: popDeadline(min(born, now), h.PollTime) - now + clock.Steady(svc.o.Clock),
 		req: pop.Request{Topic: t.Name, Group: g.Name, AttemptID: h.AttemptID, QueueID: max(h.QueueID, -1),

@@ -38,7 +38,7 @@ func TestOnlyUnacknowledgedMessagesReturn(t *testing.T) {
 		poll := func() {
 			h := codec.PopMessageRequestHeader{ConsumerGroup: "g", Topic: "T", QueueID: -1, MaxMsgNums: 32, InvisibleTime: 5000,
 				PollTime: 30000, InitMode: codec.ConsumeInitModeMin}
-			require.NoError(t, svc.Pop(&h, e.Connect(), nil, func(res Result, err error) {
+			require.NoError(t, svc.Pop(&h, e.Connect(), nil, codec.LanguageGo, func(res Result, err error) {
 				require.NoError(t, err)
 				results <- popped{servicetest.Bodies(t, res.Body), body.BatchAck{ConsumerGroup: "g", Topic: "T", Retry: "0",
 					PopTime: res.PopTime, InvisibleTime: h.InvisibleTime, ReviveQueueID: res.ReviveQID}}

@@ -32,10 +32,10 @@ func parsePoll[H any](r *rpc.Request, h *H) bool {
 func (p *popProcessor) pop(r *rpc.Request, h *codec.PopMessageRequestHeader) response {
 	d, invisible := r.Defer(), h.InvisibleTime
 	if d.Oneway { // nobody would get the messages
-		return result(p.receive.Pop(h, d.Conn, nil, nil))
+		return result(p.receive.Pop(h, d.Conn, nil, r.Cmd.Language, nil))
 	}
 	done := func(res receive.Result, err error) { sendPopped(d, invisible, res, err) }
-	return deferredResult(p.receive.Pop(h, d.Conn, p.guard.caller(r), done))
+	return deferredResult(p.receive.Pop(h, d.Conn, p.guard.caller(r), r.Cmd.Language, done))
 }
 
 func sendPopped(d rpc.Deferred, invisible int64, res receive.Result, err error) {

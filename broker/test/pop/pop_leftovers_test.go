@@ -73,8 +73,9 @@ func dialPopPush(t *testing.T, b *Instance, maxReconsumeTimes string) *Peer {
 func TestMessageThatAPopPushConsumerAlwaysFailsBecomesADeadLetter(t *testing.T) {
 	type consumer struct {
 		reports      string
-		limit        int32 // from which on it acknowledges an old message that has failed
+		limit        int32 // after which it acknowledges any message, and from which on an old one that has failed
 		sdk, unnamed bool  // what its heartbeat shows, and whether that is still to come
+		isProxy      bool
 	}
 	f := func(name string, age time.Duration, c consumer, mostShown int32) {
 		t.Run(name, func(t *testing.T) {
@@ -94,9 +95,13 @@ func TestMessageThatAPopPushConsumerAlwaysFailsBecomesADeadLetter(t *testing.T) 
 					} else {
 						Permitted(t, p.TryBeat(hb))
 					}
-					got, _ := PopAnswer(t, p.Do(PopRequest("T", -1, 1, time.Minute, 15*time.Second, nil)))
+					req := PopRequest("T", -1, 1, time.Minute, 15*time.Second, nil)
+					if !c.isProxy {
+						req.Language = codec.LanguageJava
+					}
+					got, _ := PopAnswer(t, p.Do(req))
 					require.Len(t, got, 1)
-					if got[0].Reconsume >= c.limit && age > 4*time.Hour {
+					if got[0].Reconsume > c.limit || got[0].Reconsume == c.limit && age > 4*time.Hour {
 						b.MustAck(got[0])
 					} else {
 						b.Change(got[0], 0)
@@ -113,7 +118,11 @@ func TestMessageThatAPopPushConsumerAlwaysFailsBecomesADeadLetter(t *testing.T) 
 	f("lower limit", old, consumer{reports: "3", limit: 3, sdk: true}, 2)
 	f("lowest limit", old, consumer{reports: "1", limit: 1, sdk: true}, 0)
 	f("higher limit", old, consumer{reports: "100", limit: 100, sdk: true}, 16)
-	f("young message", time.Hour, consumer{reports: "3", limit: 3, sdk: true}, 16)
+	f("young message", time.Hour, consumer{reports: "3", limit: 3, sdk: true}, 3)
+	f("young message and default limit", time.Hour, consumer{reports: "-1", limit: 16, sdk: true}, 16)
+	f("young message and no retries", time.Hour, consumer{reports: "0", sdk: true}, 0)
+	f("young message and slow SDK", time.Hour, consumer{limit: 3, sdk: true}, 0)
+	f("gRPC consumer at a new master", time.Hour, consumer{limit: 16, unnamed: true, isProxy: true}, 16)
 	f("before the heartbeat", old, consumer{reports: "3", limit: 3, unnamed: true}, 2)
 	f("slow SDK", old, consumer{limit: 3, sdk: true}, 0)
 	f("slow before the heartbeat", old, consumer{limit: 3, unnamed: true}, 0)

@@ -142,7 +142,8 @@ final class PopScenarios {
     static void register() {
         add("pop-push", 150, PopScenarios::popPush);
         add("pop-push-retry", 150, PopScenarios::popPushRetry);
-        add("pop-push-old", 150, PopScenarios::popPushOld);
+        add("pop-push-old", 150, s -> popPushFailing(s, 5, "[0, 0, 0]"));
+        add("pop-push-young", 150, s -> popPushFailing(s, 0, "[0, 1, 1]"));
         add("pop-push-share", 180, PopScenarios::popPushShare);
         add("pop-push-switch", 180, PopScenarios::popPushSwitch);
         add("pop-direct", 120, PopScenarios::popDirect);
@@ -205,8 +206,8 @@ final class PopScenarios {
         return "again after the first failure";
     }
 
-    /** The client would acknowledge this message at its second failure, because it is old. */
-    private static String popPushOld(Scenario s) throws Throwable {
+    /** The client would acknowledge an old message at its second failure, and any at its third delivery. */
+    private static String popPushFailing(Scenario s, int ageHours, String counts) throws Throwable {
         String t = s.topic(1), g = s.group(), dlq = "%DLQ%" + g;
         Compat.group(g, 2);
         admin().setMessageRequestMode(Cluster.brokerAddr, t, g, MessageRequestMode.POP, 8, 5000);
@@ -230,14 +231,14 @@ final class PopScenarios {
         h.setQueueId(0);
         h.setSysFlag(0);
         h.setFlag(0);
-        h.setBornTimestamp(System.currentTimeMillis() - TimeUnit.HOURS.toMillis(5));
+        h.setBornTimestamp(System.currentTimeMillis() - TimeUnit.HOURS.toMillis(ageHours));
         h.setBrokerName(Cluster.brokerName);
         RemotingCommand send = RemotingCommand.createRequestCommand(RequestCode.SEND_MESSAGE, h);
         send.setBody(new byte[] {'m'});
         var remoting = api(s, g).getRemotingClient();
         eq(0, remoting.invokeSync(Cluster.brokerAddr, send, 5000).getCode(), "code of the send");
         until(100000, "a dead letter", () -> Clients.has(dlq) && Clients.maxOffsets(dlq) == 1);
-        eq("[0, 0, 0]", times.toString(), "reconsumeTimes");
+        eq(counts, times.toString(), "reconsumeTimes");
         return "3 deliveries, then a dead letter";
     }
 
