@@ -60,6 +60,33 @@ func TestPushConsumersResponseKeepsItsKeysApartAndInOrder(t *testing.T) {
 	}
 }
 
+// SDKs choose at their start whether they handle a response in parallel. Rust's goes by its own option.
+func TestPushConsumerThatKeepsNoOrderGetsOneMessageOfAKey(t *testing.T) {
+	f := func(name, language string, orderedAtStart, asksForOrder bool, want ...string) {
+		t.Run(name, func(t *testing.T) {
+			b := startKeyed(t, "queue", "a1 b1 a2")
+			b.CreateGroup("G", func(g *body.SubscriptionGroupConfig) { g.ConsumeMessageOrderly = orderedAtStart })
+			c := b.SDK(grpcclient.Options{Group: "G", Language: language})
+			stream, err := c.API.Telemetry(c.Ctx)
+			require.NoError(t, err)
+			for range 2 { // it repeats its settings
+				require.NoError(t, stream.Send(&v2.TelemetryCommand{Command: &v2.TelemetryCommand_Settings{Settings: &v2.Settings{
+					ClientType: new(v2.ClientType_PUSH_CONSUMER),
+					PubSub:     &v2.Settings_Subscription{Subscription: &v2.Subscription{Group: c.Group, Fifo: &asksForOrder}}}}}))
+				require.NoError(t, grpcclient.Check(stream.Recv()))
+				b.CreateGroup("G", func(g *body.SubscriptionGroupConfig) { g.ConsumeMessageOrderly = true })
+			}
+			got, err := c.TryReceive(autoRenew)
+			require.NoError(t, err)
+			require.Equal(t, want, attempts(got))
+		})
+	}
+	f("ordered at its start", "JAVA", true, false, "a1:1", "b1:1", "a2:1")
+	f("ordered later", "JAVA", false, false, "a1:1", "b1:1")
+	f("Rust with its option", "RUST", true, true, "a1:1", "b1:1", "a2:1")
+	f("Rust by default", "RUST", true, false, "a1:1", "b1:1")
+}
+
 // An SDK repeats its attempt id if it got no response.
 func TestMessagesOfALostResponseAreNotRenewed(t *testing.T) {
 	t.Parallel()

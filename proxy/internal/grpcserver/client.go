@@ -51,7 +51,9 @@ type client struct {
 	leases leaseTable
 	stream atomic.Pointer[telemetryStream]
 	groups atomic.Pointer[body.HeartbeatData] // nil until it has sent its settings
-	left   atomic.Bool                        // set under the table's lock
+	// unordered says that it handles its messages in parallel, which SDKs decide at their start.
+	unordered atomic.Bool
+	left      atomic.Bool // set under the table's lock
 
 	// The table's lock guards these.
 	conn    *conn // of its latest request

@@ -132,7 +132,7 @@ func (s *Server) newReceiver(c *call, req *v2.ReceiveMessageRequest) (*receiver,
 		r.header.LiteClient, r.header.Order = c.key.id, true
 	}
 	if r.header.Order && (req.AutoRenew || isLite(g)) { // Go's lite push consumer asks for no renewal
-		r.header.OneKey, r.header.OnePerKey = new(true), new(overtakesFailures(c, req))
+		r.header.OneKey, r.header.OnePerKey = new(true), new(s.overtakes(c, req))
 	}
 	if renew {
 		if r.client, err = s.client(c); err == nil {
@@ -143,10 +143,13 @@ func (s *Server) newReceiver(c *call, req *v2.ReceiveMessageRequest) (*receiver,
 	return r, err
 }
 
-// overtakesFailures tells two kinds of FIFO push consumer apart. All take the messages of a response in sequence, and retry a
-// failed one themselves. Most wait for that, which would hold up other keys. Those of Go and C# go on, which would break the
-// order within its key. Their simple consumers send no attempt id.
-func overtakesFailures(c *call, req *v2.ReceiveMessageRequest) bool {
+// overtakes reports whether a push consumer may begin a message before it has finished the earlier ones of its response.
+// Most take them in sequence, and wait while they retry a failed one, which would hold up other keys. Those of Go and C# go
+// on, which would break the order within its key. Their simple consumers send no attempt id.
+func (s *Server) overtakes(c *call, req *v2.ReceiveMessageRequest) bool {
+	if cl := s.clients.find(c.key); cl != nil && req.AutoRenew && cl.unordered.Load() {
+		return true
+	}
 	language := c.language()
 	return req.GetAttemptId() != "" && (language == codec.LanguageGo || language == codec.LanguageDotNet)
 }

@@ -10,6 +10,7 @@ import (
 	v2 "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"skylark/codec"
 	"skylark/codec/body"
 )
 
@@ -21,6 +22,7 @@ func (s *Server) exchangeSettings(t *telemetryStream, settings *v2.Settings, siz
 	c := t.call
 	var change func(*body.HeartbeatData)
 	refused := &leftOut{kept: t.client != nil}
+	ignoresOrder := c.language() == codec.LanguageRust && !settings.GetSubscription().GetFifo() // it goes by its own option
 	switch pub, sub := settings.GetPublishing(), settings.GetSubscription(); {
 	case len(pub.GetTopics())+len(sub.GetSubscriptions()) > maxTopics:
 		err = refuse(v2.Code_BAD_REQUEST, "settings has too many topics, max is %d", maxTopics)
@@ -37,6 +39,9 @@ func (s *Server) exchangeSettings(t *telemetryStream, settings *v2.Settings, siz
 	cl, err := s.clientOfSize(c, clientBytes+4*size)
 	if err != nil {
 		return err
+	}
+	if ignoresOrder || !settings.GetSubscription().GetFifo() {
+		cl.unordered.Store(true)
 	}
 	select { // some SDKs expect the settings before any other command
 	case t.writing <- struct{}{}:
