@@ -92,7 +92,9 @@ func (q *Pull) ownSubscription() (ok bool, outcome pullOutcome) {
 		return q.refusef(codec.RespSubscriptionParseFailed, 0, "parse the consumer's subscription failed: %v", err)
 	}
 	if q.sub = sub; q.first && q.isLite() && !q.Mirror { // after a failover it pulls before its heartbeat
-		q.svc.o.Consumers.Compensate(q.group.Name, q.topic.Name, sub)
+		if _, shared := q.svc.o.Offsets.Query(q.group.Name, q.topic.Name, q.Header.QueueID); shared { // else it may broadcast
+			q.svc.o.Consumers.Compensate(q.group.Name, q.topic.Name, sub)
+		}
 	}
 	return q.allowed()
 }

@@ -136,6 +136,7 @@ func TestMessagesPassedOverByLitePullsCountBeforeAnyHeartbeat(t *testing.T) {
 	twoBrokers(t, "", func(f *fleet) {
 		f.a.CreateTopic("T", 2, 6)
 		f.a.Commit("g", "T", 0, 0)
+		f.a.Commit("g", "T", 1, 0)
 		pull := func(queue int, tag string) {
 			f.a.Do(PullWith("g", "T", queue, 0, func(h *codec.PullMessageHeader) {
 				h.SysFlag, h.Subscription = h.SysFlag|codec.PullFlagLitePull, []byte(tag)
@@ -148,5 +149,18 @@ func TestMessagesPassedOverByLitePullsCountBeforeAnyHeartbeat(t *testing.T) {
 		require.Zero(f, f.passedOver())
 		pull(1, "A")
 		require.EqualValues(f, 20, f.passedOver())
+	})
+}
+
+func TestLiteBroadcastersPassNothingOverBeforeTheirHeartbeats(t *testing.T) {
+	twoBrokers(t, "", func(f *fleet) {
+		f.a.CreateGroup("all", nil)
+		f.a.SendN("T", 0, 20)
+		for _, tag := range []string{"A", "B", "A"} {
+			f.a.Do(PullWith("all", "T", 0, 0, func(h *codec.PullMessageHeader) {
+				h.SysFlag, h.Subscription = h.SysFlag|codec.PullFlagLitePull, []byte(tag)
+			}))
+		}
+		require.NotContains(f, f.a.Log.String(), "passed over")
 	})
 }
