@@ -2,7 +2,6 @@ package clients
 
 import (
 	"cmp"
-	"math"
 	"strconv"
 	"strings"
 
@@ -40,7 +39,7 @@ type Report struct {
 	Started int64
 	// Subscribed takes its place for a broadcasting lite pull consumer.
 	Subscribed int64
-	// RetryLimit is the consumer's maxReconsumeTimes, or the largest number if it has none. It is nil until it has answered.
+	// RetryLimit is the consumer's maxReconsumeTimes, or nil until it has named that.
 	RetryLimit *int32
 	// Stored has the offset that it had stored for each queue when it first named that, or -1.
 	Stored map[int32]codec.QueueOffset
@@ -65,7 +64,7 @@ type Report struct {
 func (svc *Service) readReport(info *body.ConsumerRunningInfo, asked Question, shared bool) Report {
 	r := Report{Unread: map[int32]bool{}, Stored: map[int32]codec.QueueOffset{}, partial: shared,
 		cachedFrom: map[int32]codec.QueueOffset{}}
-	r.Declined, r.RetryLimit = len(info.SubscriptionSet) == 0, new(retryLimitOf(info))
+	r.Declined, r.RetryLimit = len(info.SubscriptionSet) == 0, retryLimitOf(info)
 	var version int64
 	for _, sd := range info.SubscriptionSet {
 		if !shared && sd != nil && sd.Topic == asked.Topic && sd.SubVersion >= asked.Version &&
@@ -107,14 +106,14 @@ func (svc *Service) readReport(info *body.ConsumerRunningInfo, asked Question, s
 	return r
 }
 
-func retryLimitOf(info *body.ConsumerRunningInfo) int32 {
+func retryLimitOf(info *body.ConsumerRunningInfo) *int32 {
 	switch n, err := strconv.ParseInt(info.Properties["maxReconsumeTimes"], 10, 32); {
 	case err != nil:
-		return math.MaxInt32
+		return nil
 	case n == -1:
-		return DefaultRetryLimit
+		return new(int32(DefaultRetryLimit))
 	default:
-		return max(int32(n), 0)
+		return new(max(int32(n), 0))
 	}
 }
 
@@ -164,8 +163,8 @@ func (r Report) LiteStart(id int32, heartbeatAt, firstPullAt int64) int64 {
 	return min(since, cmp.Or(heartbeatAt, since))
 }
 
-// HasPolled reports whether a client's last answer shows no waiting message before an offset. That of Java 4 never does. An SDK
-// that has not answered may still have some.
+// HasPolled reports whether a client's last answer shows no waiting message before an offset. That of Java 4 never shows
+// one. An SDK that has not answered may still have some.
 func HasPolled(c reactor.Conn, group, topic string, id int32, before codec.QueueOffset) bool {
 	r := Reported(c, group, topic)
 	from, cached := r.cachedFrom[id]

@@ -10,8 +10,8 @@ import (
 	"skylark/internal/clock"
 )
 
-// pollMillis is how long a lite pull consumer is given to finish what it has polled, and to poll it if it cannot tell. Its old
-// commits look like the end of the replay, so a longer time would hold up real progress.
+// pollMillis is how long a lite pull consumer is given to finish what it has polled, and to poll it if it cannot tell.
+// Its old commits look like the end of the replay, so a longer time would hold up real progress.
 const pollMillis = 30_000
 
 // span has the offsets that a group's consumers may have had at a reset, from the committed one to the fetched one.
@@ -71,7 +71,7 @@ func (t *Table) oldOffsets(q pop.GroupQueue) span {
 
 // Undoes reports whether a commit may date from before its sender followed a reset. A pull at the new offset does not rule
 // that out: a lite pull consumer commits its old offset until the application polls the new messages. The first commit that
-// moves the group ends the doubt. If ask is true, only the sender can tell, and the caller must pass its answer to NotePolled.
+// moves the group ends the doubt. If ask is true, only the sender can tell, and its answer must go to NotePolled.
 func (t *Table) Undoes(q pop.GroupQueue, c Client, at codec.QueueOffset, oneway bool) (undoes, ask bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
