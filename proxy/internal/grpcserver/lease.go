@@ -28,8 +28,8 @@ type lease struct {
 	origin    *backend.Call
 	first     delivery // as the client knows it
 	since     time.Time
-	attemptID string // of an unordered receive
-	retries   int32  // of the message
+	response  *response
+	retries   int32 // of the message
 	visibleAt atomic.Int64
 
 	mu        sync.Mutex // held during a renewal; taken before the table's
@@ -38,16 +38,34 @@ type lease struct {
 	suspended bool // the client has tried to settle the message, so it is not renewed any more
 }
 
+// assignedQueue is what a push consumer polls, with one receive at a time.
+type assignedQueue struct {
+	topic, broker string
+	id            int32
+}
+
+// response is what one receive has sent. The client's next receive for its queue shows whether it has arrived.
+type response struct {
+	queue     assignedQueue
+	conn      *conn
+	attemptID string
+	leases    []*lease
+	doubtful  atomic.Bool // the next receive came on another connection
+}
+
+// mayBeLost keeps its messages from being renewed. A client that has them can acknowledge them in the time that is left.
+func (r *response) mayBeLost() bool { return r.doubtful.Load() && r.conn.closed.Load() }
+
 // leaseTable holds the leases of one client.
 type leaseTable struct {
 	total *atomic.Int64 // of all clients
 
 	mu    sync.Mutex
 	byKey map[delivery]*lease
-	// byAttempt has the unordered responses that may not have reached the client. Brokers repeat the ordered ones.
-	byAttempt map[string][]*lease
-	keyed     bool // its group orders by key
-	closed    bool
+	// unconfirmed has the last response for each queue, until one of its leases ends.
+	unconfirmed map[assignedQueue]*response
+	keyed       bool // its group orders by key
+	closed      bool
 }
 
 func (t *leaseTable) checkRoom() error {
@@ -60,37 +78,45 @@ func (t *leaseTable) checkRoom() error {
 	return nil
 }
 
-func (t *leaseTable) add(origin *backend.Call, r *receiver, messages []outgoing) error {
-	origin, now := new(*origin), time.Now() // the original would keep its whole request alive
+func (t *leaseTable) add(c *call, r *receiver, messages []outgoing) error {
+	origin, now := new(c.Call), time.Now() // the original would keep its whole request alive
+	sent := &response{queue: r.queue, conn: c.conn, attemptID: r.header.AttemptID, leases: make([]*lease, len(messages))}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.closed {
 		return refuse(v2.Code_MESSAGE_NOT_FOUND, "the client has left")
 	}
 	if t.byKey == nil {
-		t.byKey, t.byAttempt = map[delivery]*lease{}, map[string][]*lease{}
+		t.byKey, t.unconfirmed = map[delivery]*lease{}, map[assignedQueue]*response{}
 	}
 	before := len(t.byKey)
-	t.keyed = r.byKey
+	t.keyed, t.unconfirmed[r.queue] = r.byKey, sent
 	for i := range messages {
 		m := &messages[i]
-		l := &lease{table: t, origin: origin, first: r.delivery(m), since: now, retries: m.ReconsumeTimes, current: m.receipt}
+		l := &lease{table: t, origin: origin, first: r.delivery(m), since: now, response: sent, retries: m.ReconsumeTimes,
+			current: m.receipt}
 		l.visibleAt.Store(m.receipt.visibleAt())
-		if t.byKey[l.first] = l; !r.header.Order && r.header.AttemptID != "" {
-			l.attemptID = r.header.AttemptID
-			t.byAttempt[l.attemptID] = append(t.byAttempt[l.attemptID], l)
-		}
+		t.byKey[l.first], sent.leases[i] = l, l
 	}
 	t.total.Add(int64(len(t.byKey) - before))
 	return nil
 }
 
-// takeAttempt returns the leases of a response that was lost, which is why the client repeats its attempt id.
-func (t *leaseTable) takeAttempt(id string) []*lease {
+// checkLastResponse judges it by the next receive. Some SDKs repeat their attempt id if they got none. For an ordered
+// group, the broker then sends the same messages again.
+func (s *Server) checkLastResponse(c *call, r *receiver) {
+	t := &r.client.leases
 	t.mu.Lock()
-	defer t.mu.Unlock()
-	defer delete(t.byAttempt, id)
-	return t.byAttempt[id]
+	last := t.unconfirmed[r.queue]
+	delete(t.unconfirmed, r.queue)
+	t.mu.Unlock()
+	switch {
+	case last == nil:
+	case last.attemptID != "" && last.attemptID == r.header.AttemptID && !last.leases[0].first.Orderly():
+		s.releaseAll(last.leases, notTried)
+	default:
+		last.doubtful.Store(last.conn != c.conn)
+	}
 }
 
 // grace is how long the leases outlast their connection. A consumer that lives goes on with the keys that it has.
@@ -167,14 +193,17 @@ func (l *lease) finish(err error) {
 	t := l.table
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if delete(t.byAttempt, l.attemptID); t.byKey[l.first] == l {
+	if t.unconfirmed[l.response.queue] == l.response {
+		delete(t.unconfirmed, l.response.queue)
+	}
+	if t.byKey[l.first] == l {
 		delete(t.byKey, l.first)
 		t.total.Add(-1)
 	}
 }
 
-// renewLeases renews ordered messages at half time already, so that they outlast a failover or a stop of this proxy. A broker
-// that does not answer holds up the others for one renewTimeout.
+// renewLeases renews ordered messages at half time already, so that they outlast a failover or a stop of this proxy.
+// A broker that does not answer holds up the others for one renewTimeout.
 func (s *Server) renewLeases() {
 	if s.leases.Load() == 0 {
 		return
@@ -205,7 +234,7 @@ func (s *Server) renew(l *lease, by int64) (inTime bool) {
 	switch d, user := l.delivery(), l.origin.Principal; {
 	case d.visibleAt() <= time.Now().UnixMilli():
 		l.finish(nil)
-	case l.suspended, l.failures >= max(s.cfg.MaxRenewRetryTimes, 1), s.draining.Err() != nil:
+	case l.suspended, l.response.mayBeLost(), l.failures >= max(s.cfg.MaxRenewRetryTimes, 1), s.draining.Err() != nil:
 	case user != nil && user.Consume(d.topic, d.group) != nil:
 	case time.Since(l.since) >= millis(s.cfg.RenewMaxTimeMillis): // the attempt counts as failed
 		if g, err := s.o.Backend.Group(ctx, d.group); err == nil {

@@ -86,7 +86,7 @@ func (r *leaseRig) hold(broker, scope string, at codec.QueueOffset) {
 	r.renewals.mu.Lock()
 	r.visibleAt[at] = time.UnixMilli(m.receipt.visibleAt())
 	r.renewals.mu.Unlock()
-	require.NoError(r.t, r.clients.find(r.call.key).leases.add(&r.call.Call, &receiver{byKey: scope == "key"}, []outgoing{m}))
+	require.NoError(r.t, r.clients.find(r.call.key).leases.add(r.call, &receiver{byKey: scope == "key"}, []outgoing{m}))
 }
 
 // invisibleAfter lets time pass, and returns how much longer message 0 is invisible. It must have been so until now.
@@ -156,4 +156,31 @@ func TestLostConnectionKeepsItsKeysForAWhile(t *testing.T) {
 		r.connect()
 		require.Positive(t, r.invisibleAfter(5*time.Minute))
 	})
+}
+
+// Go's SDK never repeats an attempt id, and others do so only after a timeout.
+func TestResponseThatMayBeLostWithItsConnectionIsNotRenewed(t *testing.T) {
+	f := func(name string, renewed bool, then func(r *leaseRig, receive func())) {
+		t.Run(name, func(t *testing.T) {
+			runLeases(t, func(t *testing.T, r *leaseRig) {
+				r.hold("a", "key", 0)
+				then(r, func() { r.checkLastResponse(r.call, &receiver{client: r.clients.find(r.call.key)}) })
+				require.Positive(t, r.invisibleAfter(50*time.Second))
+				require.Equal(t, renewed, r.invisibleAfter(5*time.Minute) > 0)
+			})
+		})
+	}
+	reconnect := func(r *leaseRig) {
+		r.call.conn.closed.Store(true)
+		r.connect()
+	}
+	f("lost", false, func(r *leaseRig, receive func()) { reconnect(r); receive() })
+	f("the proxy learns of it later", false, func(r *leaseRig, receive func()) {
+		old := r.call.conn
+		r.connect()
+		receive()
+		old.closed.Store(true)
+	})
+	f("arrived", true, func(r *leaseRig, receive func()) { receive(); reconnect(r); receive() })
+	f("a load balancer with two connections", true, func(r *leaseRig, receive func()) { r.connect(); receive() })
 }

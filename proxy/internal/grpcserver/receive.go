@@ -41,6 +41,7 @@ type receiver struct {
 	traced     bool
 	byKey      bool    // its group has order.scope=key
 	client     *client // for which the messages are renewed, or nil
+	queue      assignedQueue
 }
 
 // receiveMessage responds with a status, the messages and the time of delivery.
@@ -131,12 +132,14 @@ func (s *Server) newReceiver(c *call, req *v2.ReceiveMessageRequest) (*receiver,
 	if isLite(g) {
 		r.header.LiteClient, r.header.Order = c.key.id, true
 	}
-	if r.header.Order && (req.AutoRenew || isLite(g)) { // Go's lite push consumer asks for no renewal
+	// Go's lite push consumer asks for no renewal. The backend may still find that the group is ordered.
+	if req.AutoRenew || isLite(g) {
 		r.header.OneKey, r.header.OnePerKey = new(true), new(s.overtakes(c, req))
 	}
 	if renew {
 		if r.client, err = s.client(c); err == nil {
-			s.releaseAll(r.client.leases.takeAttempt(r.header.AttemptID), notTried)
+			r.queue = assignedQueue{topic, r.broker, req.MessageQueue.Id}
+			s.checkLastResponse(c, r)
 			err = r.client.leases.checkRoom()
 		}
 	}
@@ -218,7 +221,7 @@ func (s *Server) deliver(c *call, r *receiver, popped *backend.Popped) error {
 	}
 	err = cmp.Or(err, c.ctx.Err(), c.mayConsume(r.header.Topic, r.header.ConsumerGroup)) // the poll may have outlasted them
 	if err == nil && r.client != nil {
-		err = r.client.leases.add(&c.Call, r, messages)
+		err = r.client.leases.add(c, r, messages)
 	}
 	if err == nil {
 		err = c.sendStatus(statusOK)
