@@ -75,6 +75,9 @@ func (svc *Service) undoesReset(c clients.Peer, h *codec.UpdateConsumerOffsetReq
 		return false
 	}
 	from := resets.Client{Remote: c.RemoteAddr(), Tool: svc.isTool(c, h.ConsumerGroup, oneway)}
+	if members := svc.o.Consumers.Get(h.ConsumerGroup); members != nil {
+		from.ID = members.IDOf(c.Conn)
+	}
 	q, at := queueOf(h), h.CommitOffset
 	undoes, ask := svc.o.Resets.Undoes(q, from, at, oneway)
 	if ask {

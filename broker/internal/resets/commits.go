@@ -77,6 +77,9 @@ func (t *Table) Undoes(q pop.GroupQueue, c Client, at codec.QueueOffset, oneway 
 	defer t.mu.Unlock()
 	r := t.held(q)
 	fetched, _ := t.offsets.QueryPull(q.Group, q.Topic, q.QueueID)
+	if r != nil && r.Lite != nil && c.ID != "" && (*r.Lite == c.ID || *r.Lite == "") && r.ledLite != c.Remote {
+		r.ledLite, r.polled = c.Remote, false // it has reconnected
+	}
 	switch {
 	case r == nil:
 		return false, false
@@ -89,8 +92,10 @@ func (t *Table) Undoes(q pop.GroupQueue, c Client, at codec.QueueOffset, oneway 
 			t.prolong(q, r)
 		}
 		return true, false
+	case c.Remote != r.ledLite:
+		return r.Lite != nil && c.ID == "", false // its heartbeat will show who it is
 	}
-	doubtful := c.Remote == r.ledLite && (!r.polled || clock.Steady(t.clock)-r.since < pollMillis)
+	doubtful := !r.polled || clock.Steady(t.clock)-r.since < pollMillis
 	return doubtful, doubtful
 }
 

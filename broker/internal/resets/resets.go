@@ -68,8 +68,8 @@ type reset struct {
 	// Heard keeps a broadcasting member from counting as a latecomer. For a clustering group, only Undoes is left to do.
 	Heard bool `json:"heard,omitempty"`
 	Old   span `json:"old,omitzero"`
-	// Lite says that the consumer which has heard is a lite pull consumer.
-	Lite bool `json:"lite,omitempty"`
+	// Lite is set if a lite pull consumer was moved. It has that one's client id, or is empty if no heartbeat had named it.
+	Lite *string `json:"lite,omitempty"`
 
 	since     int64          // steady ms, when this broker learned of it
 	inherited bool           // from the last run or another replica
@@ -77,13 +77,13 @@ type reset struct {
 	anonymous bool           // that connection has had no heartbeat
 	tells     int
 	ledFrom   codec.QueueOffset // the highest offset of a pull that was sent At
-	ledLite   netip.AddrPort    // the lite pull consumer that was moved, or that has the queue since
+	ledLite   netip.AddrPort    // the connection of the lite pull consumer that was moved
 	polled    bool              // see NotePolled
 }
 
 func (r *reset) encode() (data []byte) {
 	if r != nil {
-		data, _ = json.Marshal(r) // it has only numbers
+		data, _ = json.Marshal(r) // it has only numbers and a string
 	}
 	return data
 }
@@ -244,8 +244,6 @@ func (t *Table) Take(q pop.GroupQueue, c Client, h *codec.PullMessageHeader) (co
 	if r == nil {
 		if heard := t.held(q); heard != nil && 0 <= h.QueueOffset && h.QueueOffset < heard.At { // a seek
 			t.set(reader{GroupQueue: q}, nil)
-		} else if heard != nil && heard.Lite && c.Lite && heard.ledLite != c.Remote {
-			heard.ledLite, heard.polled = c.Remote, false
 		}
 		return at, marked
 	}
@@ -261,8 +259,11 @@ func (t *Table) Take(q pop.GroupQueue, c Client, h *codec.PullMessageHeader) (co
 		}
 		return r.At, true
 	case who.clientID == "" && there && old != span{r.At, r.At}:
-		t.set(who, &reset{At: r.At, Millis: r.Millis, Heard: true, Old: old, Lite: r.ledLite.IsValid(), ledLite: r.ledLite,
-			since: clock.Steady(t.clock)})
+		heard := &reset{At: r.At, Millis: r.Millis, Heard: true, Old: old, ledLite: r.ledLite, since: clock.Steady(t.clock)}
+		if r.ledLite == c.Remote {
+			heard.Lite = new(c.ID)
+		}
+		t.set(who, heard)
 	case who.clientID == "":
 		t.set(who, nil)
 	default:

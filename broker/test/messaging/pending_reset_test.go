@@ -195,7 +195,13 @@ func TestResetOutlastsTheOldCommitsOfALitePullConsumer(t *testing.T) {
 		Elapse(30 * time.Second)
 		require.Equal(t, 90, autoCommit(b, c, 90))
 	})
-	f("another member", 90, 80, func(t *testing.T, b *Instance, _ *Peer) { require.Equal(t, 90, autoCommit(b, b.Dial(), 90)) })
+	f("another member", 90, 80, func(t *testing.T, b *Instance, _ *Peer) {
+		other := b.Dial()
+		require.Equal(t, 80, autoCommit(b, other, 90), "it may be the first one on a new connection")
+		other.Beat("b", Consumer(t, "g", 1, "T *"))
+		other.Do(LitePull(0, 80))
+		require.Equal(t, 90, autoCommit(b, other, 90))
+	})
 	f("a long pause in the replay", 90, 0, func(t *testing.T, b *Instance, c *Peer) {
 		for range 30 {
 			Elapse(30 * time.Second)
@@ -251,12 +257,12 @@ func TestResetWaitsUntilALitePullConsumerHasPolledTheReplay(t *testing.T) {
 						assert.NoError(t, err)
 						return resp
 					}
-					Permitted(t, c.TryBeat(hb))
 					return c
 				}
 				b := VirtualBroker(t, "")
 				b.SendN("T", 0, 5)
 				c := dial(b)
+				Permitted(t, c.TryBeat(hb))
 				require.Equal(t, 5, autoCommit(b, c, 5))
 				rewind(b)
 				require.Equal(t, AllFive, c.ReadFrom(5))
@@ -264,9 +270,11 @@ func TestResetWaitsUntilALitePullConsumerHasPolledTheReplay(t *testing.T) {
 				commitFor := func(d time.Duration) (committed int) {
 					for range d / (5 * time.Second) {
 						Elapse(5 * time.Second)
-						Permitted(t, c.TryBeat(hb))
-						c.Do(LitePull(0, 5))
+						if polled.Load() { // a full cache stops its pulls
+							c.Do(LitePull(0, 5))
+						}
 						committed = autoCommit(b, c, 5)
+						Permitted(t, c.TryBeat(hb))
 					}
 					return committed
 				}
