@@ -48,13 +48,17 @@ type assignedQueue struct {
 type response struct {
 	queue     assignedQueue
 	conn      *conn
+	stream    *telemetryStream // the client's at that time
 	attemptID string
 	leases    []*lease
-	doubtful  atomic.Bool // the next receive came on another connection
+	doubtful  atomic.Bool // the client had reconnected by its next receive
+	arrived   atomic.Bool // the client has tried to settle one of the messages
 }
 
 // mayBeLost keeps its messages from being renewed. A client that has them can acknowledge them in the time that is left.
-func (r *response) mayBeLost() bool { return r.doubtful.Load() && r.conn.closed.Load() }
+func (r *response) mayBeLost() bool {
+	return r.doubtful.Load() && !r.arrived.Load() && r.conn.closed.Load()
+}
 
 // leaseTable holds the leases of one client.
 type leaseTable struct {
@@ -80,7 +84,8 @@ func (t *leaseTable) checkRoom() error {
 
 func (t *leaseTable) add(c *call, r *receiver, messages []outgoing) error {
 	origin, now := new(c.Call), time.Now() // the original would keep its whole request alive
-	sent := &response{queue: r.queue, conn: c.conn, attemptID: r.header.AttemptID, leases: make([]*lease, len(messages))}
+	sent := &response{queue: r.queue, conn: c.conn, stream: r.client.stream.Load(), attemptID: r.header.AttemptID,
+		leases: make([]*lease, len(messages))}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.closed {
@@ -115,7 +120,7 @@ func (s *Server) checkLastResponse(c *call, r *receiver) {
 	case last.attemptID != "" && last.attemptID == r.header.AttemptID && !last.leases[0].first.Orderly():
 		s.releaseAll(last.leases, notTried)
 	default:
-		last.doubtful.Store(last.conn != c.conn)
+		last.doubtful.Store(last.conn != c.conn && last.stream != r.client.stream.Load()) // a load balancer may change only conn
 	}
 }
 
@@ -171,6 +176,7 @@ func (s *Server) suspendLease(c *call, d *delivery) *lease {
 	l := cl.leases.byKey[*d]
 	cl.leases.mu.Unlock()
 	if l != nil {
+		l.response.arrived.Store(true)
 		*d, _ = l.suspend()
 	}
 	return l

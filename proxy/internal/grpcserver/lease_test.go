@@ -3,6 +3,7 @@ package grpcserver
 import (
 	"context"
 	"log/slog"
+	"math"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -76,17 +77,21 @@ func (r *leaseRig) connect() {
 	cl.expires = time.Now().Add(time.Hour)
 }
 
-// hold gives the consumer a message. scope is empty for a group without order.
-func (r *leaseRig) hold(broker, scope string, at codec.QueueOffset) {
-	m := outgoing{receipt: receipt{Receipt: pop.Receipt{Broker: broker, PopTime: time.Now().UnixMilli(),
-		Invisible: r.cfg.DefaultInvisibleTimeMills, Offset: at}}}
-	if scope != "" {
-		m.receipt.ReviveQID = codec.PopOrderReviveQueue
-	}
+// hold gives the consumer a response. scope is empty for a group without order.
+func (r *leaseRig) hold(broker, scope string, offsets ...codec.QueueOffset) {
 	r.renewals.mu.Lock()
-	r.visibleAt[at] = time.UnixMilli(m.receipt.visibleAt())
-	r.renewals.mu.Unlock()
-	require.NoError(r.t, r.clients.find(r.call.key).leases.add(r.call, &receiver{byKey: scope == "key"}, []outgoing{m}))
+	defer r.renewals.mu.Unlock()
+	var messages []outgoing
+	for _, at := range offsets {
+		m := outgoing{receipt: receipt{Receipt: pop.Receipt{Broker: broker, PopTime: time.Now().UnixMilli(),
+			Invisible: r.cfg.DefaultInvisibleTimeMills, Offset: at}}}
+		if scope != "" {
+			m.receipt.ReviveQID = codec.PopOrderReviveQueue
+		}
+		messages, r.visibleAt[at] = append(messages, m), time.UnixMilli(m.receipt.visibleAt())
+	}
+	cl := r.clients.find(r.call.key)
+	require.NoError(r.t, cl.leases.add(r.call, &receiver{client: cl, byKey: scope == "key"}, messages))
 }
 
 // invisibleAfter lets time pass, and returns how much longer message 0 is invisible. It must have been so until now.
@@ -163,24 +168,39 @@ func TestResponseThatMayBeLostWithItsConnectionIsNotRenewed(t *testing.T) {
 	f := func(name string, renewed bool, then func(r *leaseRig, receive func())) {
 		t.Run(name, func(t *testing.T) {
 			runLeases(t, func(t *testing.T, r *leaseRig) {
-				r.hold("a", "key", 0)
+				r.clients.find(r.call.key).stream.Store(&telemetryStream{})
+				r.hold("a", "key", 0, 1)
 				then(r, func() { r.checkLastResponse(r.call, &receiver{client: r.clients.find(r.call.key)}) })
 				require.Positive(t, r.invisibleAfter(50*time.Second))
 				require.Equal(t, renewed, r.invisibleAfter(5*time.Minute) > 0)
 			})
 		})
 	}
-	reconnect := func(r *leaseRig) {
+	nextConnection := func(r *leaseRig) {
 		r.call.conn.closed.Store(true)
 		r.connect()
+	}
+	reconnect := func(r *leaseRig) {
+		nextConnection(r)
+		r.clients.find(r.call.key).stream.Store(&telemetryStream{})
 	}
 	f("lost", false, func(r *leaseRig, receive func()) { reconnect(r); receive() })
 	f("the proxy learns of it later", false, func(r *leaseRig, receive func()) {
 		old := r.call.conn
-		r.connect()
+		reconnect(r)
+		old.closed.Store(false)
 		receive()
 		old.closed.Store(true)
 	})
 	f("arrived", true, func(r *leaseRig, receive func()) { receive(); reconnect(r); receive() })
-	f("a load balancer with two connections", true, func(r *leaseRig, receive func()) { r.connect(); receive() })
+	f("a load balancer with many connections", true, func(r *leaseRig, receive func()) { nextConnection(r); receive() })
+	f("another of its messages is acknowledged", true, func(r *leaseRig, receive func()) {
+		reconnect(r)
+		receive()
+		for _, l := range r.clients.find(r.call.key).leases.due(math.MaxInt64, 0) {
+			if l.first.Offset == 1 {
+				r.suspendLease(r.call, new(l.first)).finish(nil)
+			}
+		}
+	})
 }

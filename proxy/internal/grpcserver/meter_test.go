@@ -62,7 +62,7 @@ func TestRenewedMessagesAreBounded(t *testing.T) {
 			for i := range messages {
 				messages[i].receipt.Offset = codec.QueueOffset(accepted + i)
 			}
-			require.NoError(t, table.add(&call{}, &receiver{}, messages))
+			require.NoError(t, table.add(&call{}, &receiver{client: &client{}}, messages))
 			accepted += len(messages)
 			require.LessOrEqual(t, len(table.byKey), maxClientLeases)
 		}

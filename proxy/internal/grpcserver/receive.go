@@ -134,7 +134,7 @@ func (s *Server) newReceiver(c *call, req *v2.ReceiveMessageRequest) (*receiver,
 	}
 	// Go's lite push consumer asks for no renewal. The backend may still find that the group is ordered.
 	if req.AutoRenew || isLite(g) {
-		r.header.OneKey, r.header.OnePerKey = new(true), new(s.overtakes(c, req))
+		r.header.OneKey, r.header.OnePerKey = new(true), new(s.overtakes(c, req, g))
 	}
 	if renew {
 		if r.client, err = s.client(c); err == nil {
@@ -149,8 +149,8 @@ func (s *Server) newReceiver(c *call, req *v2.ReceiveMessageRequest) (*receiver,
 // overtakes reports whether a push consumer may begin a message before it has finished the earlier ones of its response.
 // Most take them in sequence, and wait while they retry a failed one, which would hold up other keys. Those of Go and C# go
 // on, which would break the order within its key. Their simple consumers send no attempt id.
-func (s *Server) overtakes(c *call, req *v2.ReceiveMessageRequest) bool {
-	if cl := s.clients.find(c.key); cl != nil && req.AutoRenew && cl.unordered.Load() {
+func (s *Server) overtakes(c *call, req *v2.ReceiveMessageRequest, g *body.SubscriptionGroupConfig) bool {
+	if cl := s.clients.find(c.key); cl != nil && req.AutoRenew && g.ConsumeMessageOrderly && cl.unordered.Load() {
 		return true
 	}
 	language := c.language()
