@@ -51,7 +51,7 @@ func runPoller(t *testing.T, conf string, ordered bool, f func(*poller, *service
 func (p *poller) poll(c reactor.Conn) {
 	h := codec.PopMessageRequestHeader{ConsumerGroup: "g", Topic: "T", QueueID: -1, MaxMsgNums: 2, InvisibleTime: 60_000,
 		PollTime: 20_000, InitMode: codec.ConsumeInitModeMin, Order: p.ordered}
-	require.NoError(p.t, p.Pop(&h, c, nil, func(res Result, err error) {
+	require.NoError(p.t, p.Pop(&h, c, nil, codec.LanguageGo, func(res Result, err error) {
 		if err == nil {
 			p.got = append(p.got, servicetest.Bodies(p.t, res.Body)...)
 			p.receipt = pop.Receipt{PopTime: res.PopTime, Invisible: h.InvisibleTime, ReviveQID: res.ReviveQID}
