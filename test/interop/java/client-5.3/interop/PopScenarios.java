@@ -214,6 +214,10 @@ final class PopScenarios {
         DefaultMQPushConsumer c = s.push(g);
         c.setClientRebalance(false);
         c.setMaxReconsumeTimes(1);
+        var field = c.getDefaultMQPushConsumerImpl().getClass().getDeclaredField("popDelayLevel");
+        field.setAccessible(true);
+        int[] delays = (int[]) field.get(c.getDefaultMQPushConsumerImpl());
+        for (int i = 0; i < delays.length - 1; i++) delays[i] = 2 * (i + 1); // the last one decides what is old
         c.subscribe(t, "*");
         List<Integer> times = Collections.synchronizedList(new ArrayList<>());
         c.registerMessageListener(
