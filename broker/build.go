@@ -22,6 +22,7 @@ import (
 	"skylark/broker/internal/localproxy"
 	"skylark/broker/internal/manage"
 	"skylark/broker/internal/mirror"
+	"skylark/broker/internal/newqueues"
 	"skylark/broker/internal/passedover"
 	"skylark/broker/internal/produce"
 	"skylark/broker/internal/receive"
@@ -79,6 +80,7 @@ type services struct {
 	consume      *consume.Service
 	retention    *retention.Service
 	manage       *manage.Service
+	newQueues    *newqueues.Service
 	lite         *lite.Service
 	admit        *admit.Layer
 }
@@ -246,6 +248,9 @@ func (b *Broker) buildServices(h inside.Hooks, crashed bool) error {
 }
 
 func (b *Broker) buildManage() {
+	b.newQueues = newqueues.New(newqueues.Options{Config: b.o.Config, Clock: b.o.Clock, Log: b.log, Self: b.self, Tasks: b.tasks,
+		Store: b.store, Topics: b.topics, Statics: b.statics, Offsets: b.offsets, Registrar: b.registrar,
+		Writable: b.mirrors.Writable, Roster: b.roster, Stale: b.stale})
 	b.manage = manage.New(manage.Options{
 		Config: b.o.Config, FS: b.o.FS, Clock: b.o.Clock, Log: b.log, Self: b.self, Durable: b.durable, Store: b.store,
 		Stats: b.stats, Topics: b.topics, Statics: b.statics, Groups: b.groups, Offsets: b.offsets, Filters: b.filters,
@@ -254,7 +259,7 @@ func (b *Broker) buildManage() {
 		NewStatic:       b.consume.NoteNewStatic,
 		ForgetSendBacks: b.consume.ForgetSendBacks, Deleting: b.consume.NoteDeletions, LiteQueues: b.lite.QueuesOf,
 		PassedOver: b.passedOver, Roster: b.roster,
-		Resets:         b.resets,
+		Resets: b.resets, NewQueues: b.newQueues,
 		RegisterTopics: b.registrar.RegisterTopics, StaticQueues: b.staticQueues, Horizons: b.horizons,
 		Passed: b.retire.Passed, Elections: b.cluster.Elections,
 		Reporters: []func(map[string]string){b.slow.RuntimeInfo, b.cluster.RuntimeInfo, b.clients.RuntimeInfo,

@@ -52,6 +52,7 @@ func (b *Broker) Start() error {
 	b.savePeriodically(b.tasks, b.o.Config.Broker(), b.log)
 	b.tasks.Every(tasks.Millis(b.o.Config.Broker().FlushConsumerOffsetInterval), b.consume.SaveStale)
 	b.tasks.Go(b.consume.KeepRoster)
+	b.tasks.Go(b.newQueues.Run)
 	b.clients.Start()
 	b.access.Start(b.tasks)
 	b.cluster.StartKeyExchange()

@@ -46,3 +46,17 @@ func (m *Manager) Joined(group, topic string, logEnd codec.PhyOffset) codec.PhyO
 	}
 	return logEnd
 }
+
+// StartAtBeginning commits 0 for a group in those of a topic's first queues in which it has no offset.
+func (m *Manager) StartAtBeginning(group, topic string, queues int32) error {
+	for id := range queues {
+		c, err := m.cell(group, topic, id)
+		if err != nil {
+			return err
+		}
+		if c.committed.CompareAndSwap(none, 0) {
+			m.changed(c.pair)
+		}
+	}
+	return nil
+}

@@ -17,7 +17,7 @@ import (
 var brokerLayers = [][]string{
 	{"msgprop", "history", "refusal", "tasks", "local", "tablefile", "state", "stale", "roster", "waiting"},
 	{"durable", "retries", "passedover", "resets", "registry", "horizon"},
-	{"backfill", "clients", "delivery", "escape", "lite", "polling", "static"},
+	{"backfill", "clients", "delivery", "escape", "lite", "newqueues", "polling", "static"},
 	{"produce", "consume", "mirror", "retire"},
 	{"receive", "admit"},
 	{"manage", "retention", "cluster"},

@@ -43,6 +43,8 @@ type Report struct {
 	RetryLimit *int32
 	// Stored has the offset that it had stored for each queue when it first named that, or -1.
 	Stored map[int32]codec.QueueOffset
+	// HasStored says that it has an offset in some queue of the topic, on any broker.
+	HasStored bool
 	// Unread has the queues from which it has got no message since it took them. It is true for those that it took at
 	// its start. It may have held and read the others before.
 	Unread map[int32]bool
@@ -88,7 +90,9 @@ func (svc *Service) readReport(info *body.ConsumerRunningInfo, asked Question, s
 	for mq, q := range info.MQTable {
 		here := mq.BrokerName == svc.o.Config.Broker().BrokerName ||
 			strings.HasPrefix(mq.BrokerName, codec.LogicalQueueBrokerPrefix)
-		if !here || mq.Topic != asked.Topic || q == nil || q.Dropped {
+		if mq.Topic != asked.Topic || q == nil || q.Dropped {
+			continue
+		} else if r.HasStored = r.HasStored || q.CommitOffset >= 0; !here {
 			continue
 		}
 		if mq.QueueID == asked.QueueID && q.LastPullTimestamp > 0 {

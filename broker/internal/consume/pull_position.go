@@ -109,8 +109,18 @@ func (q *Pull) placeLite() (outcome pullOutcome, done bool) {
 	return q.moveTo(place(at), store.GetNoMatchedMessage), true
 }
 
-// maxDowntimeMillis bounds what a restarted consumer gets of an idle queue. Another host may have inherited its client id.
+// maxDowntimeMillis bounds what a restarted consumer gets of an idle queue, unless it shows that it has kept its offsets.
+// Another host may have inherited its client id.
 const maxDowntimeMillis = 3_600_000
+
+// idleSince returns from when on, in ms, the sender of a pull is owed a queue that has given it nothing so far, or 0.
+func (q *Pull) idleSince() int64 {
+	since := q.svc.o.Stale.IdleSince(q.reader())
+	if since == 0 || clients.Reported(q.Conn, q.group.Name, q.topic.Name).HasStored {
+		return since
+	}
+	return max(since, q.Millis-maxDowntimeMillis)
+}
 
 // reader has no client id before the first heartbeat.
 func (q *Pull) reader() stale.Reader {
@@ -126,12 +136,12 @@ func (q *Pull) reader() stale.Reader {
 // resumeIdle moves a consumer's start back to that of its last run, if the queue gave it nothing then.
 func (q *Pull) resumeIdle(since, firstPullAt int64) (_ int64, outcome pullOutcome, done bool) {
 	r, table := q.reader(), q.svc.o.Stale
-	switch earlier := table.IdleSince(r); {
+	switch earlier := q.idleSince(); {
 	case r.ClientID == "" && q.Millis-firstPullAt < clients.HeartbeatWaitMillis:
 		_, outcome = q.refuse(codec.RespSubscriptionNotExist, awaitsHeartbeat, 0)
 		return since, outcome, true
 	case earlier != 0:
-		since = min(since, max(earlier, q.Millis-maxDowntimeMillis))
+		since = min(since, earlier)
 	case !q.MayWait:
 		return since, pullWouldWait, true
 	case r.ClientID != "" && !q.svc.o.Self.IsSlave():

@@ -8,6 +8,7 @@ import (
 	"skylark/broker/conn"
 	"skylark/broker/internal/clients"
 	"skylark/broker/internal/refusal"
+	"skylark/broker/internal/stale"
 	"skylark/broker/statictopic"
 	"skylark/codec"
 	"skylark/store"
@@ -126,6 +127,9 @@ func (q *Pull) reportedStart(pull clients.FirstPull, physical int32) (since int6
 		st.StoreTimeOf(topic, physical, 0) >= min(pull.Horizon, start.SinceIfNew):
 		since = min(since, start.SinceIfNew)
 	}
+	if id, _ := q.position(); pull.AtEnd && clients.Reported(q.Conn, q.group.Name, topic).Stored[id] <= 0 {
+		since = min(since, cmp.Or(q.idleSince(), never))
+	}
 	return since, outcome, false
 }
 
@@ -140,7 +144,7 @@ func (q *Pull) beginBroadcast(starts *clients.Starts, members *conn.Consumers) (
 		return pullWouldWait, true
 	}
 	since, lastSkipped := never, st.StoreTimeOf(topic, id, pull.From-1)
-	if lastSkipped >= pull.Horizon || q.relayed() {
+	if lastSkipped >= pull.Horizon || q.relayed() || q.svc.o.Stale.IdleSince(q.reader()) != 0 {
 		if since, outcome, done = q.reportedStart(pull, id); done {
 			return outcome, true
 		}
@@ -157,9 +161,16 @@ func (q *Pull) beginBroadcast(starts *clients.Starts, members *conn.Consumers) (
 		q.refused = true
 		return q.moveTo(start, store.GetNoMatchedMessage), true
 	}
-	starts.Begun(group, topic, id)
+	q.svc.noteBegun(starts, group, q.reader())
 	q.noteLacksOffset(pull, members)
 	return outcome, false
+}
+
+// noteBegun ends the checks of a consumer's start in a queue. It waits if the queue was added while the consumer was away.
+func (svc *Service) noteBegun(starts *clients.Starts, starter string, r stale.Reader) {
+	if starts.Begun(starter, r.Topic, r.QueueID); svc.o.Stale.IdleSince(r) != 0 && !svc.o.Self.IsSlave() {
+		svc.o.Stale.SetIdle(r, 0)
+	}
 }
 
 // noteLacksOffset marks the first pull of a push consumer. The members are nil if a former master has relayed it.
@@ -184,6 +195,10 @@ func (q *Pull) beginStatic() (outcome pullOutcome, done bool) {
 	} else if q.relayed() {
 		pull.AtEnd = clients.SessionOf(q.Conn).AtEnd(queue.Topic, id, end)
 	}
+	reader := q.reader()
+	if !q.MayWait && svc.o.Stale.IdleSince(reader) != 0 {
+		return pullWouldWait, true
+	}
 	since, outcome, done := q.reportedStart(pull, queue.Head.QueueID)
 	if done {
 		return outcome, true
@@ -191,7 +206,7 @@ func (q *Pull) beginStatic() (outcome pullOutcome, done bool) {
 		since = min(since, pull.HeartbeatAt)
 	}
 	if since == never || end <= 0 {
-		starts.Begun(group, queue.Topic, id)
+		svc.noteBegun(starts, group, reader)
 		q.noteLacksOffset(pull, members)
 		return outcome, false
 	}
@@ -199,7 +214,7 @@ func (q *Pull) beginStatic() (outcome pullOutcome, done bool) {
 	return q.answerStart(since, func(at codec.QueueOffset) codec.QueueOffset {
 		if at >= pull.From {
 			at = end
-			starts.Begun(group, queue.Topic, id)
+			svc.noteBegun(starts, group, reader)
 		}
 		if pull.AtEnd { // else the offset may still be one of a deleted topic
 			svc.NoteAnswer(peer, queue.Topic, id, at)

@@ -16,6 +16,7 @@ import (
 	"skylark/broker/internal/history"
 	"skylark/broker/internal/horizon"
 	"skylark/broker/internal/local"
+	"skylark/broker/internal/newqueues"
 	"skylark/broker/internal/passedover"
 	"skylark/broker/internal/resets"
 	"skylark/broker/internal/retries"
@@ -63,6 +64,7 @@ type Options struct {
 		BeginDeletion(topic string) (end func())
 		RuntimeInfo(into map[string]string)
 	}
+	NewQueues  *newqueues.Service
 	PassedOver *passedover.Tracker
 	Resets     *resets.Table
 	Retries    *retries.Filters

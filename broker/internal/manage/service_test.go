@@ -8,6 +8,7 @@ import (
 	"skylark/broker/hold"
 	"skylark/broker/internal/escape"
 	"skylark/broker/internal/horizon"
+	"skylark/broker/internal/newqueues"
 	"skylark/broker/internal/produce"
 	"skylark/broker/internal/receive"
 	"skylark/broker/internal/resets"
@@ -41,7 +42,8 @@ func newService(t *testing.T, e *servicetest.Env) (*Service, *peers) {
 	horizons, err := horizon.Load(horizon.Options{Config: e.Config, FS: e.FS, Clock: e.Clock, Log: e.Log, Topics: e.Topics})
 	require.NoError(t, err)
 	require.NoError(t, horizons.Attach(e.Store))
-	return New(Options{Roster: e.Roster,
+	newQueues := newqueues.New(newqueues.Options{Clock: e.Clock, Roster: e.Roster, Stale: e.Stale})
+	return New(Options{Roster: e.Roster, NewQueues: newQueues,
 		Config: e.Config, FS: e.FS, Clock: e.Clock, Log: e.Log, Self: e.Self, Durable: e.Durable,
 		ForgetSendBacks: func(string) {},
 		Store:           e.Store, Stats: e.Stats, Topics: e.Topics, Statics: e.Statics, Groups: e.Groups, Offsets: e.Offsets,

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 
+	"skylark/broker/internal/newqueues"
 	"skylark/broker/internal/refusal"
 	"skylark/broker/statictopic"
 	"skylark/broker/stats"
@@ -22,6 +23,11 @@ func (svc *Service) UpdateTopic(c body.TopicConfig, attributes string) (err erro
 
 // updateTopics warns of the messages that a smaller readQueueNums hides. They stay, and return with their queues.
 func (svc *Service) updateTopics(list ...body.TopicConfig) error {
+	for _, c := range list {
+		if old := svc.o.Topics.Get(c.TopicName); old != nil && svc.o.Statics.Get(old.Name) == nil {
+			svc.o.NewQueues.Adding(old.Name, newqueues.Range(old.Config.ReadQueueNums, c.ReadQueueNums))
+		}
+	}
 	if err := svc.o.Horizons.UpdateTopics(list, func() error { return svc.o.Topics.Update(list...) }); err != nil {
 		return err
 	}
@@ -100,6 +106,8 @@ func (svc *Service) storeStaticTopic(c *body.TopicConfig, d *body.TopicQueueMapp
 	}
 	if fresh {
 		svc.o.NewStatic(d.Topic)
+	} else if old != nil {
+		svc.o.NewQueues.Adding(d.Topic, newqueues.Range(old.TotalQueues, d.TotalQueues))
 	}
 	if err := svc.o.Topics.UpdateStatic(*c); err != nil {
 		return errors.Join(err, svc.o.Statics.Set(d.Topic, old))
@@ -140,6 +148,7 @@ func (svc *Service) announce(changed []*topic.Topic) {
 	svc.o.Hold.WakeTopics(all)
 	svc.o.Cluster.PushTopics(svc.o.Durable.Replicated()) // before producers find the route
 	svc.o.RegisterTopics(changed)
+	svc.o.NewQueues.Changed(changed)
 }
 
 // Topics returns all topics with their static mappings.

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
+	"slices"
 	"time"
 
 	"skylark/codec"
@@ -33,6 +35,15 @@ func (r *Registrar) Members() (map[int64]string, error) {
 		return nil, err
 	}
 	return g.BrokerMemberGroup.BrokerAddrs, nil
+}
+
+// BrokerNames returns the names of the registered replica groups of all clusters.
+func (r *Registrar) BrokerNames() ([]string, error) {
+	info, err := query[body.ClusterInfo](r, codec.ReqGetBrokerClusterInfo, nil)
+	if err != nil {
+		return nil, err
+	}
+	return slices.Collect(maps.Keys(info.BrokerAddrTable)), nil
 }
 
 // query asks the name servers until one responds with a body of type B.

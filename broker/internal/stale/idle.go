@@ -1,12 +1,16 @@
 package stale
 
 import (
+	"cmp"
+	"iter"
+	"slices"
 	"strconv"
 	"strings"
 )
 
 // A broadcasting lite pull consumer has no offset in a queue that has given it no message. The table keeps the time at which
-// it began such a queue, so that it misses nothing while it restarts.
+// it began such a queue, so that it misses nothing while it restarts. It does the same for any broadcasting consumer in a
+// queue that was added after it had begun the topic.
 const (
 	idlePrefix = broadcasters + "-idle "
 	// maxIdle bounds these entries. Beyond it, the oldest is forgotten.
@@ -43,4 +47,34 @@ func (t *Table) SetIdle(r Reader, since int64) {
 		t.evictOldest(maxIdle+1, func(name string) bool { return strings.HasPrefix(name, idlePrefix) }, func(string) {})
 	}
 	t.changed(name)
+}
+
+// AddIdle is SetIdle for those of many readers that have no entry.
+func (t *Table) AddIdle(since int64, readers iter.Seq[Reader]) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	added := 0
+	for r := range readers {
+		if name := r.name(); t.Get(name) == nil {
+			t.set(name, Deletion{Millis: since})
+			t.changed(name)
+			if added++; added == maxIdle {
+				break
+			}
+		}
+	}
+	if added == 0 {
+		return
+	}
+	var all []*Topic
+	for name, entry := range t.topics.All() {
+		if strings.HasPrefix(name, idlePrefix) {
+			all = append(all, entry)
+		}
+	}
+	slices.SortFunc(all, func(a, b *Topic) int { return cmp.Compare(b.Millis(), a.Millis()) })
+	for _, old := range all[min(len(all), maxIdle):] {
+		t.topics.Set(old.name, nil)
+		t.changed(old.name)
+	}
 }

@@ -38,7 +38,10 @@ func changeScenarios(skylark string) (list []scenario) {
 			return "each once"
 		}})
 	}
-	return list
+	return append(list, scenario{"change-broadcast-grown", 5 * time.Minute, func(s *scope) string {
+		(&changing{scope: s, skylark: skylark, topic: s.topic(1), group: s.id("GID"), option: broadcast}).growMeanwhile()
+		return "nothing missed"
+	}})
 }
 
 // poll makes the member a pull consumer.
@@ -121,6 +124,21 @@ func (c *changing) resize() {
 	unread := c.send("unread", 8)
 	c.admin("update", "-q", "1", "-y")
 	c.expect(unread)
+}
+
+// growMeanwhile adds queues while a member is down that starts at the end, and keeps its client id and offset file.
+func (c *changing) growMeanwhile() {
+	start := func() {
+		c.member = c.collect(c.group, c.topic, all, c.option, consumer.WithInstance(c.group),
+			consumer.WithConsumeFromWhere(consumer.ConsumeFromLastOffset))
+	}
+	start()
+	c.expect(c.send("first", 2))
+	must(c.member.c.Shutdown())
+	c.admin("update", "-q", "3")
+	meanwhile := c.send("meanwhile", 9)
+	start()
+	c.expect(meanwhile)
 }
 
 func (c *changing) reset() {

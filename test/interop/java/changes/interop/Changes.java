@@ -45,17 +45,18 @@ public final class Changes {
         var runs = new LinkedHashMap<String, Future<?>>();
         var pool = Executors.newCachedThreadPool();
         Map<String, Change> changes =
-                Map.of(
-                        "visitor", Changes::visitor,
-                        "deploy", Changes::deploy,
-                        "assign", Changes::assignedQueue,
-                        "offline", Changes::offlineMember,
-                        "late", Changes::lateTopic,
-                        "resize", Changes::resize,
-                        "again", Changes::topicMadeAgain,
-                        "reset", Changes::reset,
-                        "version", Changes::skippedHeartbeat,
-                        "popped", Changes::retriesOfPop);
+                Map.ofEntries(
+                        Map.entry("visitor", Changes::visitor),
+                        Map.entry("deploy", Changes::deploy),
+                        Map.entry("assign", Changes::assignedQueue),
+                        Map.entry("offline", Changes::offlineMember),
+                        Map.entry("grown", Changes::grownMeanwhile),
+                        Map.entry("late", Changes::lateTopic),
+                        Map.entry("resize", Changes::resize),
+                        Map.entry("again", Changes::topicMadeAgain),
+                        Map.entry("reset", Changes::reset),
+                        Map.entry("version", Changes::skippedHeartbeat),
+                        Map.entry("popped", Changes::retriesOfPop));
         for (String arg : args) {
             String[] p = arg.split("-"); // the kind, the change, and perhaps "slow"
             Callable<?> run =
@@ -134,6 +135,19 @@ public final class Changes {
         if (!plan.contains(name + "A must return")) throw new AssertionError(plan);
         start("A");
         admin("topic update NAME -q 1 -y");
+        await();
+    }
+
+    /** The topic gets more queues while the member is down. */
+    private void grownMeanwhile() throws Exception {
+        admin("topic create NAME -q 1");
+        Runnable stop = start("A");
+        send("first", 1, 0);
+        await();
+        stop.run();
+        admin("topic update NAME -q 3");
+        send("meanwhile", 3, 0);
+        start("A");
         await();
     }
 

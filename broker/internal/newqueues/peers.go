@@ -1,0 +1,114 @@
+package newqueues
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"skylark/broker/internal/registry"
+	"skylark/broker/topic"
+	"skylark/client"
+	"skylark/codec"
+	"skylark/codec/body"
+	"skylark/internal/protocol"
+	"skylark/internal/shared/insight"
+)
+
+// ask starts the consumers that the other brokers of a topic name. silent has the brokers that have failed in this round.
+func (svc *Service) ask(name string, silent map[string]error) (failure error) {
+	if svc.o.Statics.Get(name) != nil || svc.o.Writable(name) != nil {
+		return nil
+	}
+	route, err := svc.o.Registrar.Route(name)
+	if client.IsResponse(err, codec.RespTopicNotExist) {
+		return nil
+	} else if err != nil {
+		return errors.Join(registry.ErrNoRoute, err)
+	}
+	for _, q := range route.QueueDatas {
+		i := slices.IndexFunc(route.BrokerDatas, func(d *body.BrokerData) bool { return d.BrokerName == q.BrokerName })
+		if i < 0 || q.BrokerName == svc.o.Config.Broker().BrokerName || len(route.BrokerDatas[i].BrokerAddrs) == 0 {
+			continue
+		}
+		addrs := route.BrokerDatas[i].BrokerAddrs
+		addr := addrs[slices.Min(slices.Collect(maps.Keys(addrs)))] // the master if there is one
+		if silent[addr] == nil {
+			silent[addr] = svc.startGroupsOf(addr, name, q.ReadQueueNums)
+		}
+		if silent[addr] == nil {
+			silent[addr] = svc.startBroadcastersOf(addr, name)
+		}
+		if err := silent[addr]; err != nil {
+			failure = fmt.Errorf("%s: %w", q.BrokerName, err)
+		}
+	}
+	return failure
+}
+
+// startGroupsOf gives offset 0 to the groups that have an offset in some of a topic's queues on a broker, and none here.
+func (svc *Service) startGroupsOf(addr, name string, queues int32) error {
+	var list body.GroupList
+	resp, err := svc.call(addr, codec.ReqQueryTopicConsumeByWho, &codec.TopicRequestHeader{Topic: name})
+	if err != nil {
+		return err
+	} else if err := body.Decode(resp.Body, &list); err != nil {
+		return err
+	}
+	for _, group := range list.GroupList {
+		// A group that has read this topic, or a deleted one of its name, starts at the beginning anyway.
+		if insight.IsOwnGroup(group) || len(svc.o.Offsets.Offsets(group, name)) > 0 || svc.o.Stale.Consumed(group, name) {
+			continue
+		}
+		commits, err := svc.hasOffset(addr, group, name, queues)
+		if t := svc.o.Topics.Get(name); commits && t != nil && !svc.o.Self.IsSlave() {
+			err = svc.o.Offsets.StartAtBeginning(group, name, t.Config.ReadQueueNums)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// hasOffset tells a group that commits from one that is only connected, as a broadcasting one is.
+func (svc *Service) hasOffset(addr, group, name string, queues int32) (bool, error) {
+	for id := range min(queues, topic.MaxQueueNums) {
+		_, err := svc.call(addr, codec.ReqQueryConsumerOffset, &codec.QueryConsumerOffsetRequestHeader{ConsumerGroup: group,
+			Topic: name, QueueID: id, SetZeroIfNotFound: new(false)})
+		if !client.IsResponse(err, codec.RespQueryNotFound) {
+			return err == nil, err
+		}
+	}
+	return false, nil
+}
+
+// startBroadcastersOf owes the topic's messages here to the broadcasting consumers that only another broker knows.
+func (svc *Service) startBroadcastersOf(addr, name string) error {
+	var theirs insight.Readers
+	resp, err := svc.call(addr, codec.ReqListReaders, &insight.ReadersHeader{Topic: name})
+	if client.IsResponse(err, codec.RespRequestCodeNotSupported) || client.IsResponse(err, codec.RespNoPermission) {
+		return nil // RocketMQ keeps no list, and with authorization it denies a request that it does not know
+	} else if err != nil {
+		return err
+	} else if err := json.Unmarshal(resp.Body, &theirs); err != nil || len(theirs.List) == 0 {
+		return err
+	}
+	known := map[insight.Reader]bool{}
+	for _, r := range svc.o.Roster.List(name) {
+		known[r] = true
+	}
+	unknown := slices.DeleteFunc(theirs.List, func(r insight.Reader) bool { return known[r] })
+	if t := svc.o.Topics.Get(name); t != nil && !svc.o.Self.IsSlave() {
+		svc.owe(unknown, Range(0, t.Config.ReadQueueNums), svc.firstStoreTime(name))
+	}
+	return nil
+}
+
+func (svc *Service) call(addr string, code int, header any) (*codec.Command, error) {
+	ctx, cancel := context.WithTimeout(svc.o.Registrar.Context(), registry.QueryTimeout)
+	defer cancel()
+	return svc.o.Registrar.Client().Do(ctx, addr, protocol.NewRequest(code, header))
+}

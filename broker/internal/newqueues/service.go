@@ -1,0 +1,212 @@
+// Package newqueues has the consumers of a topic begin its new queues at their first messages, even if they are stopped.
+//
+// A broker knows only its own consumers. When a topic spreads to it, it would take a stopped one for new, and start it at the
+// end. So it asks the topic's other brokers while the topic is still new here. Later, a consumer that has just begun
+// elsewhere could not be told from an old one, and would get the whole history.
+package newqueues
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"skylark/broker/internal/local"
+	"skylark/broker/internal/registry"
+	"skylark/broker/internal/roster"
+	"skylark/broker/internal/stale"
+	"skylark/broker/internal/tasks"
+	"skylark/broker/offset"
+	"skylark/broker/statictopic"
+	"skylark/broker/topic"
+	"skylark/codec"
+	"skylark/config"
+	"skylark/internal/chans"
+	"skylark/internal/clock"
+	"skylark/internal/shared/insight"
+	"skylark/store"
+)
+
+const (
+	// newFor is how long a topic counts as new after its first message on this broker.
+	newFor = time.Hour
+	// interval is how often a failed question is repeated, and the name servers are asked for brokers that have come back.
+	interval = 10 * time.Second
+)
+
+// Options lists everything that the package uses.
+type Options struct {
+	Config    *config.Set
+	Clock     clock.Clock
+	Log       *slog.Logger
+	Self      *local.State
+	Tasks     *tasks.Group
+	Store     *store.MessageStore
+	Topics    *topic.Manager
+	Statics   *statictopic.Manager
+	Offsets   *offset.Manager
+	Roster    *roster.Table
+	Stale     *stale.Table
+	Registrar *registry.Registrar
+	// Writable refuses the topics whose offsets come from a mirror.
+	Writable func(topic string) error
+}
+
+// Service asks in the background, so that no broker's failure delays the creation of a topic.
+type Service struct {
+	o    Options
+	wake chan struct{}
+
+	mu      sync.Mutex
+	changed map[string]bool // since the last round
+
+	// Only Run uses the rest. A new master starts them afresh, and so asks again.
+	answered map[string]bool // by new topic: whether all its brokers have answered
+	brokers  []string        // the other brokers that the name servers listed last
+	failing  bool
+}
+
+// New returns a Service, which does nothing until Run.
+func New(o Options) *Service {
+	return &Service{o: o, wake: make(chan struct{}, 1), changed: map[string]bool{}}
+}
+
+// Changed is told of topics that were created or changed. It does not wait.
+func (svc *Service) Changed(topics []*topic.Topic) {
+	svc.mu.Lock()
+	defer svc.mu.Unlock()
+	for _, t := range topics {
+		svc.changed[t.Name] = true
+	}
+	chans.Notify(svc.wake)
+}
+
+// Run works until the broker stops.
+func (svc *Service) Run() {
+	t := svc.o.Clock.NewTicker(interval)
+	defer t.Stop()
+	for {
+		select {
+		case <-svc.o.Tasks.Stopping():
+			return
+		case <-svc.wake:
+			svc.round(false)
+		case <-t.C():
+			svc.round(true)
+		}
+	}
+}
+
+func (svc *Service) round(periodic bool) {
+	svc.mu.Lock()
+	changed := svc.changed
+	svc.changed = map[string]bool{}
+	svc.mu.Unlock()
+	if svc.o.Self.IsSlave() || svc.o.Self.CheckTables() != nil || len(svc.o.Registrar.Servers()) == 0 {
+		svc.answered, svc.brokers = nil, nil
+		return
+	}
+	if svc.answered == nil {
+		svc.answered = map[string]bool{}
+		for _, t := range svc.o.Topics.All() {
+			if svc.isNew(t.Name) {
+				svc.answered[t.Name] = true // until another broker is listed
+			}
+		}
+	}
+	maps.DeleteFunc(changed, func(name string, _ bool) bool { return !svc.isNew(name) })
+	for name := range changed {
+		svc.answered[name] = false
+	}
+	if periodic && len(svc.answered) > 0 {
+		maps.DeleteFunc(svc.answered, func(name string, _ bool) bool { return svc.o.Topics.Get(name) == nil })
+		svc.noteReturns()
+	}
+	var failure error
+	silent := map[string]error{}
+	for name, done := range svc.answered {
+		if done || !periodic && !changed[name] {
+			continue
+		}
+		err := svc.ask(name, silent)
+		if svc.answered[name] = err == nil; err != nil {
+			failure = fmt.Errorf("topic %s: %w", name, err)
+		}
+		if errors.Is(err, registry.ErrNoRoute) {
+			break
+		}
+	}
+	if failure != nil && !svc.failing && svc.o.Registrar.Context().Err() == nil {
+		svc.o.Log.Warn("the consumer groups of a new topic on other brokers are not known yet; "+
+			"a stopped group may start at the end here until they are", "error", failure)
+	}
+	svc.failing = failure != nil || svc.failing && !periodic
+}
+
+// noteReturns has the new topics asked about again if a broker has appeared. One that was down was in no route.
+func (svc *Service) noteReturns() {
+	names, err := svc.o.Registrar.BrokerNames()
+	if err != nil {
+		return
+	}
+	names = slices.DeleteFunc(names, func(name string) bool { return name == svc.o.Config.Broker().BrokerName })
+	if slices.ContainsFunc(names, func(name string) bool { return !slices.Contains(svc.brokers, name) }) {
+		maps.DeleteFunc(svc.answered, func(name string, done bool) bool { return done && !svc.isNew(name) })
+		for name := range svc.answered {
+			svc.answered[name] = false
+		}
+	}
+	svc.brokers = names
+}
+
+// isNew reports whether this broker has never had a message of a topic that is older than newFor.
+func (svc *Service) isNew(name string) bool {
+	if svc.o.Topics.IsSystem(name) || codec.IsRetryTopic(name) || codec.IsLMQ(name) || svc.o.Topics.Get(name) == nil {
+		return false
+	}
+	return svc.o.Clock.Millis()-svc.firstStoreTime(name) < newFor.Milliseconds()
+}
+
+// firstStoreTime returns the time in ms of a topic's first message here: now if there is none, and 1 if it is gone.
+func (svc *Service) firstStoreTime(name string) int64 {
+	first := svc.o.Clock.Millis()
+	for _, id := range svc.o.Store.Queues(name) {
+		if svc.o.Store.MaxOffset(name, id) > 0 {
+			first = min(first, max(svc.o.Store.StoreTimeOf(name, id, 0), 1))
+		}
+	}
+	return first
+}
+
+// Adding is called before a topic gets more queues on this broker. Groups that commit need nothing, since they have offsets
+// here. It may wait for the disk.
+func (svc *Service) Adding(name string, ids []int32) {
+	if len(ids) > 0 {
+		svc.owe(svc.o.Roster.List(name), ids, svc.o.Clock.Millis())
+	}
+}
+
+// owe records that the broadcasting consumers among some readers have got nothing from some queues since a time in ms.
+func (svc *Service) owe(readers []insight.Reader, ids []int32, since int64) {
+	svc.o.Stale.AddIdle(since, func(yield func(stale.Reader) bool) {
+		for _, id := range ids {
+			for _, r := range readers {
+				if r.Client != "" && !yield(stale.Reader{Group: r.Group, ClientID: r.Client, Topic: r.Topic, QueueID: id}) {
+					return
+				}
+			}
+		}
+	})
+	svc.o.Stale.Save()
+}
+
+// Range returns the queue ids from one up to, but without, another.
+func Range(from, to int32) (ids []int32) {
+	for id := from; id < min(to, topic.MaxQueueNums); id++ {
+		ids = append(ids, id)
+	}
+	return ids
+}

@@ -1,0 +1,156 @@
+package operations_test
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	. "skylark/broker/internal/brokertest"
+	"skylark/codec"
+	"skylark/codec/body"
+)
+
+// spreads are the ways in which topic T comes to broker-b, other than broker join.
+var spreads = map[string]func(*fleet){
+	"updateTopic": func(f *fleet) { f.b.CreateTopic("T", 2, 6) },
+	"the other broker is down": func(f *fleet) {
+		f.a.HangUpAndStop()
+		f.b.CreateTopic("T", 2, 6)
+		Elapse(15 * time.Second)
+		f.a = Start(f, f.a.Setup)
+	},
+	"both restart meanwhile": func(f *fleet) {
+		f.a.HangUpAndStop()
+		f.b.CreateTopic("T", 2, 6)
+		f.b.MustSend("T", 0, "", "kept")
+		f.b = f.b.Kill()
+		f.a = Start(f, f.a.Setup)
+	},
+}
+
+// later starts the brokers again after two hours, which would take long with their timers running.
+func (f *fleet) later() {
+	f.a.HangUpAndStop()
+	f.b.HangUpAndStop()
+	Elapse(2 * time.Hour)
+	f.a, f.b = Start(f, f.a.Setup), Start(f, f.b.Setup)
+}
+
+func TestStoppedGroupBeginsANewBrokerAtItsFirstMessage(t *testing.T) {
+	for name, spread := range spreads {
+		t.Run(name, func(t *testing.T) {
+			twoBrokers(t, "initPopOffsetByCheckMsgInMem=false\n", func(f *fleet) {
+				f.a.CreateTopic("T", 2, 6)
+				f.a.Commit("g", "T", 1, 0)
+				f.broadcaster("c", body.ConsumePassively)
+				spread(f)
+				Elapse(15 * time.Second)
+				f.b.SendN("T", 1, 3)
+				f.later()
+				f.a.CreateGroup("late", nil)
+				f.a.Commit("late", "T", 0, 0)
+				Elapse(15 * time.Second)
+
+				require.Zero(f, f.b.OffsetOfGroup("g", "T", 1))
+				require.EqualValues(f, -1, f.b.OffsetOfGroup("all", "T", 1), "a broadcasting group commits nothing")
+				fromMax := func(h *codec.PopMessageRequestHeader) { h.InitMode, h.QueueID = codec.ConsumeInitModeMax, 1 }
+				require.Equal(f, []string{"m0", "m1", "m2"}, Bodies(f, f.b.PopAs("g", "T", fromMax)))
+				require.Equal(f, []string{"m2"}, Bodies(f, f.b.PopAs("late", "T", fromMax)), "a later group starts at the end")
+			})
+		})
+	}
+}
+
+func TestTopicThatASendCreatesGetsTheGroupsOfItsOtherBrokers(t *testing.T) {
+	twoBrokers(t, "", func(f *fleet) {
+		f.a.Commit("g", "T", 0, 0)
+		f.b.MustSend("T", 0, "", "x")
+		Elapse(time.Second)
+		require.EqualValues(f, 1, f.b.Lag("g", "T", 0).BrokerOffset)
+		require.Zero(f, f.b.OffsetOfGroup("g", "T", 0))
+	})
+}
+
+// restarted is a broadcasting consumer of the group "all" that has just started, and has no offset in queue 1 of T.
+type restarted struct {
+	id       string
+	kind     body.ConsumeType
+	keptFile bool // it has an offset in queue 0 of broker-a
+}
+
+func (c restarted) read(f *fleet, b *Instance) (got []string) {
+	p, data, created := b.Dial(), Consumer(f, "all", time.Now().UnixMilli(), "T *"), time.Now().UnixMilli()
+	defer p.Close()
+	data.MessageModel, data.ConsumeType = body.Broadcasting, c.kind
+	info := &body.ConsumerRunningInfo{SubscriptionSet: data.SubscriptionDataSet,
+		MQTable: map[body.MessageQueue]*body.ProcessQueueInfo{b.Self.Queue("T", 1): {CommitOffset: -1}},
+		Properties: map[string]string{body.RunningConsumeType: string(c.kind), "messageModel": string(body.Broadcasting),
+			"consumeFromWhere": string(body.FromLastOffset), body.RunningConsumerStartTimestamp: fmt.Sprint(created)}}
+	if c.keptFile {
+		info.MQTable[f.a.Self.Queue("T", 0)] = &body.ProcessQueueInfo{}
+	}
+	p.Serve = func(req *codec.Command) *codec.Command {
+		resp := codec.NewResponse(req, codec.RespSuccess, "")
+		resp.Body, _ = body.Encode(info)
+		return resp
+	}
+	p.Beat(c.id, data)
+	var end codec.OffsetResponseHeader
+	require.NoError(f, codec.DecodeHeader(p.Call(codec.ReqGetMaxOffset,
+		&codec.GetMaxOffsetRequestHeader{Topic: "T", QueueID: 1}, nil), &end))
+	for at, pulls := end.Offset, 0; ; pulls++ {
+		answer, h := p.Pulled(p.Do(PullWith("all", "T", 1, at, func(h *codec.PullMessageHeader) {
+			h.SysFlag, h.SuspendTimeoutMillis = h.SysFlag|codec.PullFlagSuspend, 1000
+			if c.kind == body.ConsumeActively {
+				h.SysFlag |= codec.PullFlagLitePull
+			}
+		})))
+		if got, at = append(got, Bodies(f, answer)...), h.NextBeginOffset; answer.Code == codec.RespPullNotFound {
+			return got
+		}
+		require.Less(f, pulls, 5, answer.Remark)
+	}
+}
+
+func TestStoppedBroadcasterBeginsNewQueuesAtTheirFirstMessages(t *testing.T) {
+	static := func(f *fleet, queues int32) {
+		Permitted(f, f.a.Do(StaticRequest(f.T, "T", int64(queues), queues, nil)))
+	}
+	changes := map[string]func(*fleet) **Instance{
+		"more queues":        func(f *fleet) **Instance { f.a.CreateTopic("T", 2, 6); return &f.a },
+		"more static queues": func(f *fleet) **Instance { static(f, 1); static(f, 2); return &f.a },
+	}
+	for name, spread := range spreads {
+		changes[name] = func(f *fleet) **Instance { spread(f); return &f.b }
+	}
+	for name, change := range changes {
+		for _, kind := range []body.ConsumeType{body.ConsumePassively, body.ConsumeActively} {
+			t.Run(fmt.Sprint(name, ", ", kind), func(t *testing.T) {
+				twoBrokers(t, "", func(f *fleet) {
+					for _, id := range []string{"c", "inherited"} {
+						p := f.broadcaster(id, kind).Peer
+						pullOne(p, "T", 0)
+						p.Close()
+					}
+					Elapse(10 * time.Second)
+					b := change(f)
+					Elapse(15 * time.Second)
+					for _, text := range []string{"old", "recent"} {
+						f.later()
+						(*b).MustSend("T", 1, "", text)
+					}
+					Elapse(3 * time.Minute)
+					*b = (*b).Kill()
+					require.Equal(f, []string{"old", "recent"}, restarted{"c", kind, true}.read(f, *b))
+					require.Equal(f, []string{"recent"}, restarted{"inherited", kind, false}.read(f, *b))
+					require.Empty(f, restarted{"new", kind, true}.read(f, *b))
+					if kind == body.ConsumePassively { // a lite pull consumer needs time to store its first offset
+						require.Empty(f, restarted{"c", kind, false}.read(f, *b), "it has begun the queue since")
+					}
+				})
+			})
+		}
+	}
+}
