@@ -96,7 +96,7 @@ func (s *Server) newReceiver(c *call, req *v2.ReceiveMessageRequest) (*receiver,
 	if err != nil {
 		return nil, err
 	}
-	r, topic, group := &receiver{namespace: n.namespace}, n.topic, n.group
+	r, topic := &receiver{namespace: n.namespace}, n.topic
 	renew, invisible := req.AutoRenew && s.cfg.EnableProxyAutoRenew, s.cfg.DefaultInvisibleTimeMills
 	var invisibleErr error
 	if !renew && (!req.AutoRenew || req.InvisibleDuration != nil) {
@@ -120,12 +120,13 @@ func (s *Server) newReceiver(c *call, req *v2.ReceiveMessageRequest) (*receiver,
 	if r.broker = readBroker(t, req.MessageQueue.Broker.GetName()); r.broker == "" {
 		return nil, refuse(v2.Code_FORBIDDEN, "no readable queue in topic %s", topic)
 	}
-	g, err := s.o.Backend.Group(c.ctx, group)
+	g, err := s.o.Backend.Group(c.ctx, n.group)
 	if err != nil {
 		return nil, err
 	}
-	r.tags, r.maxRetries, r.traced, r.byKey = sub.TagsSet, g.RetryMaxTimes, t.Traced, ordersByKey(g)
-	r.header = codec.PopMessageRequestHeader{ConsumerGroup: group, Topic: topic, QueueID: -1, InvisibleTime: invisible,
+	r.tags, r.maxRetries, r.traced = sub.TagsSet, g.RetryMaxTimes, t.Traced
+	r.byKey = g.ConsumeMessageOrderly && (&group.Group{Config: *g}).OrdersByKey()
+	r.header = codec.PopMessageRequestHeader{ConsumerGroup: n.group, Topic: topic, QueueID: -1, InvisibleTime: invisible,
 		MaxMsgNums: min(req.BatchSize, maxReceived), PollTime: wait, BornTime: time.Now().UnixMilli(),
 		InitMode: codec.ConsumeInitModeMax, ExpType: sub.ExpressionType, Exp: sub.SubString, Order: g.ConsumeMessageOrderly,
 		AttemptID: req.GetAttemptId()}
@@ -155,10 +156,6 @@ func (s *Server) overtakes(c *call, req *v2.ReceiveMessageRequest, g *body.Subsc
 	}
 	language := c.language()
 	return req.GetAttemptId() != "" && (language == codec.LanguageGo || language == codec.LanguageDotNet)
-}
-
-func ordersByKey(g *body.SubscriptionGroupConfig) bool {
-	return g.ConsumeMessageOrderly && g.Attributes[group.OrderScope] == "key"
 }
 
 func subscription(topic string, f *v2.FilterExpression) (*body.SubscriptionData, error) {
