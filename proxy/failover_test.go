@@ -48,6 +48,10 @@ func (s *system) addNewMaster(name, other string) {
 }
 
 func (s *system) addMaster(name string, serve func(*client.Conn, *codec.Command) *codec.Command) {
+	s.addMasterOf("DefaultCluster", name, serve)
+}
+
+func (s *system) addMasterOf(cluster, name string, serve func(*client.Conn, *codec.Command) *codec.Command) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(s, err)
 	s.Cleanup(func() { _ = l.Close() })
@@ -56,12 +60,12 @@ func (s *system) addMaster(name string, serve func(*client.Conn, *codec.Command)
 			client.NewConn(nc, client.Options{Handler: serve})
 		}
 	}()
-	s.registerMaster(name, l.Addr().String())
+	s.registerMaster(cluster, name, l.Addr().String())
 }
 
-func (s *system) registerMaster(name, addr string) {
+func (s *system) registerMaster(cluster, name, addr string) {
 	_, err := s.admin.ask(codec.ReqRegisterBroker, &codec.RegisterBrokerRequestHeader{BrokerName: name, BrokerAddr: addr,
-		HAServerAddr: addr, ClusterName: "DefaultCluster"}, &body.RegisterBrokerBody{})
+		HAServerAddr: addr, ClusterName: cluster}, &body.RegisterBrokerBody{})
 	require.NoError(s, err)
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/shared/backend"
@@ -177,6 +179,40 @@ func TestPopKeepsTheOrderOfItsOwnBroker(t *testing.T) {
 			s.requireOrderAt(p, "b")
 		})
 	}
+}
+
+func TestRefusedGroupLookupInAnotherClusterIsCached(t *testing.T) {
+	t.Parallel()
+	s := newSystem(t, "")
+	var lookups atomic.Int32
+	s.addMasterOf("Other", "b", func(_ *client.Conn, req *codec.Command) *codec.Command {
+		resp := codec.NewResponse(req, codec.RespNoPermission, "only for administrators")
+		if req.Code != codec.ReqGetSubscriptionGroupConfig {
+			return resp
+		}
+		if name := req.Get("group"); lookups.Add(1) == 2 && name == "Ordered" {
+			g := body.NewSubscriptionGroupConfig(name)
+			g.ConsumeMessageOrderly, resp.Code = true, codec.RespSuccess
+			resp.Body, _ = body.Encode(g)
+		}
+		return resp
+	})
+	isOrdered := func(settings string) func(string) bool {
+		c := s.addProxy(settings).Cluster()
+		return func(name string) bool {
+			ordered, err := c.OrderedAt(t.Context(), "b", name)
+			require.NoError(t, err)
+			return ordered
+		}
+	}
+	ask := isOrdered("")
+	require.False(t, ask("G") || ask("G") || ask("G"))
+	require.EqualValues(t, 1, lookups.Load())
+
+	ask = isOrdered("subscriptionGroupConfigCacheRefreshSeconds=1")
+	always := true
+	s.eventually(func() bool { always = ask("Ordered") && always; return lookups.Load() >= 4 })
+	require.True(t, always, "a refusal ends no order")
 }
 
 func TestCheckBackThroughAnotherProxy(t *testing.T) {

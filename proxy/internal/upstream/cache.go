@@ -122,6 +122,13 @@ func (c *cache[V]) has(key string) bool {
 	return ok && time.Since(e.loaded) < c.expiry
 }
 
+// last returns the latest value, however old, or the zero value.
+func (c *cache[V]) last(key string) V {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	return c.entries[key].value
+}
+
 // reload waits for a new value, or for the load that is in progress.
 func (c *cache[V]) reload(ctx context.Context, key string) (value V, err error) {
 	l := c.start(key)

@@ -64,7 +64,7 @@ func (c *Cluster) OrderedAt(ctx context.Context, broker, name string) (bool, err
 	key := copyKey(c.ownName(broker), name)
 	g, err := c.groupCopies.get(ctx, key)
 	if g, err = c.current(ctx, c.groupCopies, key, g, err); Code(err) == codec.RespNoPermission {
-		return false, nil // in another cluster, the proxy may have only the rights of a consumer
+		return false, nil // the pop needs only the rights of a consumer
 	}
 	return err == nil && g.config.ConsumeMessageOrderly, Refusal(err)
 }
@@ -83,6 +83,11 @@ func (c *Cluster) loadCopy(key string) (g groupCopy, err error) {
 		g.unheard = directory{broker: b}
 	}
 	g.config, err = c.own.GroupConfig(c.ctx, addr, name)
+	// In another cluster, the proxy may have only the rights of a consumer. What it has learned there before stays in force.
+	if Code(err) == codec.RespNoPermission &&
+		!slices.Contains(c.brokers.Load().home(c.o.Config.Proxy().RocketMQClusterName), broker) {
+		g.config, err = cmp.Or(c.groupCopies.last(key).config, body.NewSubscriptionGroupConfig(name)), nil
+	}
 	return g, missingIf(err, codec.RespSubscriptionGroupNotExist)
 }
 
