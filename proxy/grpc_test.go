@@ -127,7 +127,12 @@ func TestDefaultGroupOfAnotherBrokerEndsNoOrder(t *testing.T) {
 		"new and empty":    func(s *system) string { s.startBroker("0", ""); return "a" },
 		"creates no group": func(s *system) string { s.startBroker("0", "autoCreateSubscriptionGroup=false"); return "a" },
 		"hangs":            func(s *system) string { s.addHungBroker("0"); return "a" },
-		"has the topic":    func(s *system) string { s.addBroker("0", ""); s.sendTwo("0"); return "0" },
+		"has the topic": func(s *system) string {
+			require.NoError(s, s.admin.CommitOffset(s.Context(), s.addr("a"), "G", "T", 0, 2)) // or a would serve the receive
+			s.addBroker("0", "")
+			s.sendTwo("0")
+			return "0"
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

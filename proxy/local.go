@@ -45,7 +45,7 @@ func StartLocal(l net.Listener, o LocalOptions) *Local {
 	p := &Local{backend: &referring{Backend: o.Backend, refers: o.Refers, view: func() *upstream.Cluster {
 		return upstream.NewInBroker(upstream.Options{Config: o.Config, Dialer: o.Dialer, Log: o.Log}, o.Users, o.NameServers)
 	}}}
-	p.server = grpcserver.New(grpcserver.Options{Backend: p.backend, Config: o.Config, TLS: o.TLS, Log: o.Log,
+	p.server = grpcserver.New(grpcserver.Options{Backend: p.backend, Scout: p.backend, Config: o.Config, TLS: o.TLS, Log: o.Log,
 		Healthy: o.Healthy, TrustsProxy: o.TrustsProxy, MaxMessageBytes: o.MaxMessageBytes})
 	p.server.Start(l)
 	return p

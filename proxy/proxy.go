@@ -68,7 +68,7 @@ func Start(o Options) (*Proxy, error) {
 		return nil, errors.Join(fmt.Errorf("remotingListenPort: %w", err), p.listener.Close())
 	}
 	p.backend = cluster.New(p.cluster)
-	p.grpc = grpcserver.New(grpcserver.Options{Backend: p.backend, Config: o.Config, TLS: secure, Log: o.Log,
+	p.grpc = grpcserver.New(grpcserver.Options{Backend: p.backend, Scout: p.backend, Config: o.Config, TLS: secure, Log: o.Log,
 		TrustsProxy: network.TrustsProxy})
 	p.grpc.Start(p.listener)
 	log.Info("proxy started in cluster mode", "grpc", p.GRPCAddr(), "remoting", p.RemotingAddr(),

@@ -62,6 +62,18 @@ func (r *referring) Pop(ctx context.Context, c *backend.Call, broker string, h *
 	return r.current().Pop(ctx, c, broker, h, buf)
 }
 
+// Silent implements grpcserver.Scout.
+func (r *referring) Silent(broker string) bool {
+	remote, ok := r.current().(*cluster.Backend)
+	return ok && remote.Silent(broker)
+}
+
+// HasMessages implements grpcserver.Scout.
+func (r *referring) HasMessages(ctx context.Context, c *backend.Call, broker string, h *codec.PopMessageRequestHeader) bool {
+	remote, ok := r.current().(*cluster.Backend)
+	return ok && remote.HasMessages(ctx, c, broker, h)
+}
+
 // Ack implements backend.Messages.
 func (r *referring) Ack(ctx context.Context, c *backend.Call, broker string, acks []codec.AckMessageRequestHeader,
 	errs []error) {

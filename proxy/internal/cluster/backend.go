@@ -152,6 +152,19 @@ func (b *Backend) pop(ctx context.Context, c *backend.Call, broker string, h *co
 	return popped, interrupted, err
 }
 
+// Silent implements grpcserver.Scout.
+func (b *Backend) Silent(broker string) bool { return b.cluster.Silent(broker) }
+
+// HasMessages implements grpcserver.Scout.
+func (b *Backend) HasMessages(ctx context.Context, c *backend.Call, broker string, h *codec.PopMessageRequestHeader) bool {
+	question := &codec.NotificationRequestHeader{ConsumerGroup: h.ConsumerGroup, Topic: h.Topic, QueueID: h.QueueID,
+		BornTime: time.Now().UnixMilli(), Order: h.Order, ExpType: h.ExpType, Exp: h.Exp, ClientID: h.LiteClient,
+		IsLiteConsumer: new(h.LiteClient != "")}
+	var answer codec.NotificationResponseHeader
+	resp, err := remote.Check(b.invoke(ctx, c, broker, protocol.NewRequest(codec.ReqNotification, question)))
+	return err == nil && codec.DecodeHeader(resp, &answer) == nil && answer.HasMsg
+}
+
 // Ack implements backend.Messages. It repeats an ack that a failover has interrupted, because simple consumers do not, and
 // a second ack changes nothing.
 func (b *Backend) Ack(ctx context.Context, c *backend.Call, broker string, acks []codec.AckMessageRequestHeader,

@@ -42,6 +42,7 @@ type receiver struct {
 	byKey      bool    // its group has order.scope=key
 	client     *client // for which the messages are renewed, or nil
 	queue      assignedQueue
+	brokers    []body.QueueData // of the topic, if the messages may come from any of several
 }
 
 // receiveMessage responds with a status, the messages and the time of delivery.
@@ -56,7 +57,11 @@ func (s *Server) receiveMessage(c *call) error {
 	}
 	ctx, cancel := s.untilDrain(c.ctx)
 	defer cancel()
-	popped, err := s.pop(ctx, c, r)
+	pop := s.pop
+	if r.brokers != nil {
+		pop = s.popAnywhere
+	}
+	popped, err := pop(ctx, c, r)
 	c.conn.hold(cap(popped.Records))
 	defer c.conn.hold(-cap(popped.Records))
 	switch {
@@ -136,6 +141,10 @@ func (s *Server) newReceiver(c *call, req *v2.ReceiveMessageRequest) (*receiver,
 	// Go's lite push consumer asks for no renewal. The backend may still find that the group is ordered.
 	if req.AutoRenew || isLite(g) {
 		r.header.OneKey, r.header.OnePerKey = new(true), new(s.overtakes(c, req, g))
+	}
+	// A push consumer polls all brokers at once, and only the same broker can repeat an attempt.
+	if !req.AutoRenew && r.header.AttemptID == "" && len(t.Brokers) > 1 {
+		r.brokers = t.Brokers
 	}
 	if renew {
 		if r.client, err = s.client(c); err == nil {

@@ -49,6 +49,8 @@ const (
 // Options lists everything that the package uses.
 type Options struct {
 	Backend backend.Backend
+	// Scout is needed if Backend has topics with several brokers.
+	Scout Scout
 	// Config is a set of config.NewProxySet. It is read once.
 	Config *config.Set
 	TLS    *servertls.TLS

@@ -24,6 +24,11 @@ func (c *Cluster) ExpectsMaster(name string) bool {
 	return b.expectsMaster() && b.unlisted.IsZero()
 }
 
+// Silent reports whether the requests for a broker name go to a broker that does not answer the proxy's probes.
+func (c *Cluster) Silent(name string) bool {
+	return (*c.brokers.Load())[c.ownName(name)].silent && !(*c.detours.Load())[name].Active()
+}
+
 // failingOver reports whether the name servers may list another master at any moment.
 func (c *Cluster) failingOver() bool {
 	for name, b := range *c.brokers.Load() {
