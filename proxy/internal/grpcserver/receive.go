@@ -70,14 +70,20 @@ func (s *Server) receiveMessage(c *call) error {
 	case err != nil && ctx.Err() == nil:
 		return cmp.Or(c.mayConsume(r.header.Topic, r.header.ConsumerGroup), err)
 	case len(popped.Records) == 0:
-		err = c.sendStatus(statusNoMessage)
-	default:
-		err = s.deliver(c, r, &popped)
-		recycle(&recordBuffers, new(popped.Records))
+		return c.sendNoMessage()
 	}
-	if err != nil {
+	defer recycle(&recordBuffers, new(popped.Records))
+	return s.deliver(c, r, &popped)
+}
+
+func (c *call) sendNoMessage() error {
+	if err := c.sendStatus(statusNoMessage); err != nil {
 		return err
 	}
+	return c.sendReceivedAt()
+}
+
+func (c *call) sendReceivedAt() error {
 	out := newOutput()
 	*out = appendTimestamp(*out, fieldReceivedAt, time.Now().UnixMilli())
 	return c.sendEncoded(out)
@@ -210,7 +216,7 @@ func (s *Server) pollMillis(c *call, asked *durationpb.Duration) (int64, error) 
 	return max(min(wait, left-s.cfg.LongPollingReserveTimeInMillis), 0), nil
 }
 
-// deliver sends the status and the messages. If the client cannot get them, they become visible again soon.
+// deliver sends the whole response. If the client cannot get them, they become visible again soon.
 func (s *Server) deliver(c *call, r *receiver, popped *backend.Popped) error {
 	list := outgoingLists.Get().(*[maxReceived]outgoing)
 	messages, err := appendPopped(list[:0], popped, r.broker, r.header.Topic)
@@ -223,7 +229,7 @@ func (s *Server) deliver(c *call, r *receiver, popped *backend.Popped) error {
 	}
 	messages = s.screen(c, r, messages)
 	if err == nil && len(messages) == 0 {
-		return c.sendStatus(statusNoMessage)
+		return c.sendNoMessage()
 	}
 	err = cmp.Or(err, c.ctx.Err(), c.mayConsume(r.header.Topic, r.header.ConsumerGroup)) // the poll may have outlasted them
 	if err == nil && r.client != nil {
@@ -237,6 +243,9 @@ func (s *Server) deliver(c *call, r *receiver, popped *backend.Popped) error {
 		out, start := beginNested(*buf, fieldReceivedMessage)
 		*buf = endNested(s.appendMessage(out, &messages[i], language), start)
 		err = c.sendEncoded(buf)
+	}
+	if err == nil {
+		err = cmp.Or(c.sendReceivedAt(), c.ctx.Err()) // writes are only queued
 	}
 	if err != nil { // SDKs discard an incomplete response
 		fanout.Each(messages, maxParallel, func(m outgoing) {

@@ -45,9 +45,11 @@ type receiveRig struct {
 	lite    bool
 	request *v2.ReceiveMessageRequest
 	began   time.Time
+	atEnd   func() error // if not nil, it is called for the last part of a response
 
 	mu       sync.Mutex
 	requests int
+	released int
 	outcome  string // the broker in the receipt, or else the status
 }
 
@@ -90,6 +92,8 @@ func (r *receiveRig) SendMsg(m any) error {
 		held, err := parseReceipt(resp.GetMessage().SystemProperties.GetReceiptHandle())
 		require.NoError(r.t, err)
 		r.outcome = held.Broker
+	case r.atEnd != nil:
+		return r.atEnd()
 	}
 	return nil
 }
@@ -152,8 +156,11 @@ func (r *receiveRig) Pop(ctx context.Context, _ *backend.Call, broker string, h 
 	return p, err
 }
 
-func (r *receiveRig) ChangeInvisible(context.Context, *backend.Call, string, *codec.ChangeInvisibleTimeRequestHeader) (
+func (r *receiveRig) ChangeInvisible(_ context.Context, _ *backend.Call, _ string, h *codec.ChangeInvisibleTimeRequestHeader) (
 	*codec.ChangeInvisibleTimeResponseHeader, error) {
+	if h.InvisibleTime == r.cfg.InvisibleTimeMillisWhenClear && *h.Suspend {
+		r.released++
+	}
 	return &codec.ChangeInvisibleTimeResponseHeader{}, nil
 }
 
@@ -203,4 +210,24 @@ func TestBacklogOfTheFirstBrokerStarvesNoLiteTopic(t *testing.T) {
 		}
 		require.Equal(r.t, []string{"a", "b"}, slices.Sorted(maps.Keys(served)))
 	})
+}
+
+// SDKs discard a response that does not end well, even if they have all its messages.
+func TestResponseThatFailsAtItsEndIsReleased(t *testing.T) {
+	f := func(name string, released int, atEnd func(cancel func()) error) {
+		t.Run(name, func(t *testing.T) {
+			runReceive(t, map[string]standIn{"a": {has: true}}, func(r *receiveRig) {
+				ctx, cancel := context.WithCancel(r.t.Context())
+				defer cancel()
+				r.request.AutoRenew, r.atEnd = true, func() error { return atEnd(cancel) }
+				outcome := r.receive(ctx)
+				require.Equal(r.t, released, r.released)
+				require.EqualValues(r.t, 1-released, r.leases.Load())
+				require.Equal(r.t, released == 0, outcome == "a", "the client must not keep a released message")
+			})
+		})
+	}
+	f("complete", 0, func(func()) error { return nil })
+	f("the last write fails", 1, func(func()) error { return io.ErrClosedPipe })
+	f("the client gives up", 1, func(cancel func()) error { cancel(); return nil })
 }
