@@ -85,6 +85,9 @@ func (s *sdk) send(list []*message) {
 
 func (s *sdk) receive(broker, attemptID string, most int) (got []delivery) {
 	c, push, ofKey := s.clients[broker], s.kind.ordered && s.receives%3 != 0, map[int]int{}
+	if !s.kind.ordered { // as the SDKs' simple consumers, which any broker may serve then
+		attemptID = ""
+	}
 	stream, err := c.API.ReceiveMessage(c.Context(s.t.Context()), &v2.ReceiveMessageRequest{Group: &v2.Resource{Name: s.group},
 		MessageQueue: &v2.MessageQueue{Topic: &v2.Resource{Name: s.topic}, Id: -1, Broker: &v2.Broker{Name: broker}},
 		BatchSize:    int32(most), InvisibleDuration: durationpb.New(invisibleTime), LongPollingTimeout: durationpb.New(pollTime),
