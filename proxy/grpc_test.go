@@ -211,7 +211,9 @@ func TestRefusedGroupLookupInAnotherClusterIsCached(t *testing.T) {
 		}
 	}
 	ask := isOrdered("")
-	require.False(t, ask("G") || ask("G") || ask("G"))
+	for range 3 {
+		require.False(t, ask("G"))
+	}
 	require.EqualValues(t, 1, lookups.Load())
 
 	ask = isOrdered("subscriptionGroupConfigCacheRefreshSeconds=1")

@@ -26,7 +26,7 @@ func (s *system) requireFromB(c *grpcclient.Client, offset int) {
 
 func TestSimpleConsumerGetsTheBacklogOfAnotherBroker(t *testing.T) {
 	t.Parallel()
-	for name, fill := range map[string]func(*system, string){"unordered": (*system).sendTwo, "ordered": (*system).orderGroupAt} {
+	for name, fill := range map[string]func(*system, string){"plain": (*system).sendTwo, "ordered": (*system).orderGroupAt} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := newSystem(t, "")

@@ -133,8 +133,8 @@ func (r *receiveRig) reach(ctx context.Context, broker string) standIn {
 	return b
 }
 
-func (r *receiveRig) HasMessages(ctx context.Context, _ *backend.Call, broker string, _ *codec.PopMessageRequestHeader) bool {
-	b := r.reach(ctx, broker)
+func (r *receiveRig) HasMessages(ctx context.Context, _ *backend.Call, name string, _ *codec.PopMessageRequestHeader) bool {
+	b := r.reach(ctx, name)
 	return b.boasts || b.has && time.Since(r.began) >= b.from
 }
 
@@ -156,8 +156,8 @@ func (r *receiveRig) Pop(ctx context.Context, _ *backend.Call, broker string, h 
 	return p, err
 }
 
-func (r *receiveRig) ChangeInvisible(_ context.Context, _ *backend.Call, _ string, h *codec.ChangeInvisibleTimeRequestHeader) (
-	*codec.ChangeInvisibleTimeResponseHeader, error) {
+func (r *receiveRig) ChangeInvisible(_ context.Context, _ *backend.Call, _ string,
+	h *codec.ChangeInvisibleTimeRequestHeader) (*codec.ChangeInvisibleTimeResponseHeader, error) {
 	if h.InvisibleTime == r.cfg.InvisibleTimeMillisWhenClear && *h.Suspend {
 		r.released++
 	}
