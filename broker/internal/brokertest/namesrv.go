@@ -51,7 +51,9 @@ func (n *FakeNamesrv) DialContext(_ context.Context, _, address string) (net.Con
 func (n *FakeNamesrv) serve(_ *client.Conn, req *codec.Command) *codec.Command {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.Served = append(n.Served, req.Clone())
+	if req.Code != codec.ReqGetRouteInfoByTopic && req.Code != codec.ReqGetBrokerClusterInfo {
+		n.Served = append(n.Served, req.Clone())
+	}
 	if n.Mute {
 		return nil
 	}
@@ -76,7 +78,7 @@ func (n *FakeNamesrv) serve(_ *client.Conn, req *codec.Command) *codec.Command {
 	return answer
 }
 
-// Take gives what was asked since the last call.
+// Take returns the requests since the last call, except for lookups.
 func (n *FakeNamesrv) Take() []*codec.Command {
 	n.mu.Lock()
 	defer n.mu.Unlock()

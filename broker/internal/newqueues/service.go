@@ -1,7 +1,7 @@
 // Package newqueues has the consumers of a topic begin its new queues at their first messages, even if they are stopped.
 //
-// A broker knows only its own consumers. When a topic spreads to it, it would take a stopped one for new, and start it at the
-// end. So it asks the topic's other brokers while the topic is still new here. Later, a consumer that has just begun
+// A broker knows only its own consumers. When a topic spreads to it, it would take a stopped one for new, and start it at
+// the end. So it asks the topic's other brokers while the topic is still new here. Later, a consumer that has just begun
 // elsewhere could not be told from an old one, and would get the whole history.
 package newqueues
 
