@@ -14,6 +14,10 @@ import (
 // maxKeyReads bounds the reads with which one pop looks for free keys in a queue. The next pop goes on from there.
 const maxKeyReads = 32
 
+// maxReadAhead is how many messages of a backlog are read ahead for consumers that get one key in a response. With many
+// keys, they would otherwise need a pop for each message.
+const maxReadAhead = 1 << 14
+
 // unreadablePause is how long a key waits whose message cannot be read, in ms.
 const unreadablePause = 5000
 
@@ -51,6 +55,8 @@ func (s *Service) pickKeyed(resp *Response, set *Settings, q *queue, next codec.
 	most, oneKey := resp.room(), resp.req.OneKey
 	if resp.req.OnePerKey {
 		most, oneKey = 1, true
+	} else if oneKey {
+		err = s.readAhead(resp, set, q)
 	}
 	for reads := 0; ; reads++ {
 		room := min(entriesPerRead, cmp.Or(set.MaxHeld, entriesPerRead))
@@ -82,6 +88,27 @@ func (s *Service) pickKeyed(resp *Response, set *Settings, q *queue, next codec.
 		}
 		err = s.readKeys(resp, q, &selection{start: next, end: math.MaxInt64, room: room, withKeys: true}, earlier)
 	}
+}
+
+// readAhead makes one read, and leaves most of the limits on held messages to blocked keys. It reads nothing with a filter,
+// because the next pop may have another.
+func (s *Service) readAhead(resp *Response, set *Settings, q *queue) error {
+	if !resp.byKey || resp.repeated || resp.Count > 0 || resp.req.Filter != nil || resp.table.keyedSize.Load() >= maxKeyed/4 {
+		return nil
+	}
+	next, end, limit := codec.QueueOffset(-1), s.o.Store.MaxOffset(q.topic, q.queueID), maxReadAhead
+	if set.MaxHeld > 0 {
+		limit = min(limit, set.MaxHeld/4)
+	}
+	resp.table.withKeyed(q.queueKey, func(k *keyorder.Queue) {
+		if k.Held()+entriesPerRead <= limit && k.Next+entriesPerRead <= end {
+			next = k.Next
+		}
+	})
+	if next < 0 || s.order.remainder(q.queueKey, next, end) != nil {
+		return nil
+	}
+	return s.readKeys(resp, q, &selection{start: next, end: math.MaxInt64, room: entriesPerRead, withKeys: true}, nil)
 }
 
 // remainder returns the counts and acks that the order by queue has left from an offset on, or nil if there are none.

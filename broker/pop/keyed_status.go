@@ -1,6 +1,8 @@
 package pop
 
 import (
+	"cmp"
+
 	"skylark/broker/pop/internal/keyorder"
 	"skylark/codec"
 )
@@ -10,6 +12,8 @@ type KeyOrder struct {
 	// Next is the offset up to which the queue was read. Before it, Open messages are with consumers, and Held ones wait.
 	Next       codec.QueueOffset
 	Open, Held int64
+	// Free counts the held messages that wait only for a consumer, except those with the key of the first held one.
+	Free int64
 	// FirstHeld is the first of those from the offset that was asked for, or -1.
 	FirstHeld codec.QueueOffset
 	// Full means that the queue is not read any further, because it holds too many messages.
@@ -26,12 +30,16 @@ func (s *Service) addKeyed(out map[GroupQueue]Unacked, group string, from codec.
 		}
 		u, first := out[key], s.o.Store.MinOffset(d.topic, d.queueID)
 		u.Ordered, u.ByKey = true, &KeyOrder{Next: k.Next, Open: u.Count, FirstHeld: -1, Full: t.isFull(k, &set)}
+		var oldest *keyorder.Message // that is held
 		for m := range k.All {
 			switch {
 			case m.Offset < first || m.Acked:
 			case m.Pop == nil:
 				if u.ByKey.Held++; u.ByKey.FirstHeld < 0 && m.Offset >= from {
 					u.ByKey.FirstHeld = m.Offset
+				}
+				if oldest = cmp.Or(oldest, m); m.Key != oldest.Key && k.IsFree(m) {
+					u.ByKey.Free++
 				}
 			default:
 				if u.ByKey.Open++; m.Offset >= from {

@@ -38,13 +38,13 @@ func (p *Progress) behindBlockedKeys() (n int64) {
 }
 
 // hasHotKey reports whether most of a backlog waits for keys that are not blocked, and the same one was first in both
-// observations. Messages wait for their key only after a consumer has asked for more, so consumers are not lacking.
+// observations. Messages of free keys do not count, since more consumers would take them.
 func hasHotKey(was, q Progress, in int64) bool {
 	if was.ByKey == nil || q.ByKey == nil || was.ByKey.FirstKey == nil || q.ByKey.FirstKey == nil || q.ByKey.Full {
 		return false
 	}
 	key, blocked := *q.ByKey.FirstKey, q.behindBlockedKeys()
-	return key == *was.ByKey.FirstKey && q.Lag-blocked > in && 2*(q.ByKey.Held-blocked) > q.Lag-blocked &&
+	return key == *was.ByKey.FirstKey && q.Lag-blocked > in && 2*(q.ByKey.Held-q.ByKey.Free-blocked) > q.Lag-blocked &&
 		!slices.ContainsFunc(q.ByKey.Blocked, func(b insight.BlockedKey) bool { return b.Key == key })
 }
 

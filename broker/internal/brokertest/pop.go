@@ -32,6 +32,14 @@ func (b *Instance) PopOrdered(attemptID string, most int) []Popped {
 	return got
 }
 
+// PopOneKey pops as a proxy does for a gRPC push consumer of Java.
+func (b *Instance) PopOneKey(most int) []Popped {
+	b.T.Helper()
+	got, _ := PopAnswer(b.T, b.Do(PopRequest("T", -1, most, time.Hour, 0,
+		func(h *codec.PopMessageRequestHeader) { h.Order, h.OneKey = true, new(true) })))
+	return got
+}
+
 // SendKeyed stores messages of the form "key:body" in queue 0 of T.
 func (b *Instance) SendKeyed(messages ...string) {
 	for _, m := range messages {

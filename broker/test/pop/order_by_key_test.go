@@ -2,6 +2,7 @@ package pop_test
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -82,6 +83,37 @@ func TestQueueWaitsAtTheLimitOfHeldMessages(t *testing.T) {
 		ackEach(b, expectOrdered(b, 32, "a2", "a3"))
 		ackEach(b, expectOrdered(b, 32, "a4", "b1"))
 	})
+}
+
+func TestBacklogOfManyKeysIsReadAheadForOneKeyInAResponse(t *testing.T) {
+	const keys, rounds = 100, 10
+	for conf, mostHeld := range map[string]int64{"": keys * rounds, "maxHeldMessages=1200\n": 300} {
+		withOrderByKey(t, conf, func(t *testing.T, b *Instance) {
+			var all []string
+			for i := range keys * rounds {
+				all = append(all, fmt.Sprintf("k%d:%d %d", i%keys, i%keys, i/keys))
+			}
+			b.SendKeyed(all...)
+			next, pops := map[int]int{}, 0
+			for done := 0; done < len(all); pops++ {
+				if pops == 50 {
+					b = b.Kill()
+				}
+				got, key := b.PopOneKey(32), 0
+				require.NotEmpty(t, got)
+				require.LessOrEqual(t, firstQueue(b).ByKey.Held, mostHeld)
+				_, err := fmt.Sscan(got[0].Body, &key)
+				require.NoError(t, err)
+				for _, m := range got {
+					require.Equal(t, fmt.Sprint(key, next[key]), m.Body)
+					next[key], done = next[key]+1, done+1
+				}
+				ackEach(b, got)
+			}
+			require.Less(t, pops, len(all)/2)
+			require.Zero(t, b.LagOf("g"))
+		})
+	}
 }
 
 func TestOrderScopeChangesOnALiveGroup(t *testing.T) {

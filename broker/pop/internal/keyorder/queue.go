@@ -147,6 +147,9 @@ func (q *Queue) Postpone(at codec.QueueOffset, until int64) {
 // IsFirst reports whether no earlier message of m's key is unfinished.
 func (q *Queue) IsFirst(m *Message) bool { return q.keys.get(m.Key).next == m }
 
+// IsFree reports whether m's key was free at the last call of Expire.
+func (q *Queue) IsFree(m *Message) bool { return !q.keys.get(m.Key).next.locked }
+
 // Later returns the next message of m's key, or nil.
 func (m *Message) Later() *Message {
 	if m.next.Offset <= m.Offset {
