@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"skylark/broker/internal/history"
+	"skylark/broker/internal/passedover"
 	"skylark/broker/internal/tasks"
 	"skylark/internal/latency"
 	"skylark/internal/shared/netconf"
@@ -36,6 +37,9 @@ func (b *Broker) Start() error {
 	b.horizons.Start(b.tasks, b.self.IsSlave)
 	b.staticQueues.Start()
 	b.receive.StandBy()
+	if !b.self.IsSlave() {
+		b.passedOver.ExpectFilters()
+	}
 	if err := b.cluster.StartDelivery(); err != nil {
 		return errors.Join(err, b.Close(context.Background()))
 	}
@@ -51,6 +55,7 @@ func (b *Broker) Start() error {
 	b.cluster.Start()
 	b.savePeriodically(b.tasks, b.o.Config.Broker(), b.log)
 	b.tasks.Every(tasks.Millis(b.o.Config.Broker().FlushConsumerOffsetInterval), b.consume.SaveStale)
+	b.tasks.Every(passedover.NoteInterval, func() { b.passedOver.NoteFilters(!b.self.IsSlave() && !b.cluster.Standby()) })
 	b.tasks.Go(b.consume.KeepRoster)
 	b.tasks.Go(b.newQueues.Run)
 	b.clients.Start()

@@ -1,7 +1,6 @@
 package conn
 
 import (
-	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -39,6 +38,16 @@ type recentFilter struct {
 	sub      *Subscription
 	at       atomic.Int64 // ms
 	onReturn atomic.Pointer[func()]
+	// expected lets a heartbeat count as its return. That is no rule, since heartbeats can lag minutes behind the pops.
+	expected atomic.Bool
+}
+
+func (f *recentFilter) returned() {
+	if f.onReturn.Load() != nil {
+		if call := f.onReturn.Swap(nil); call != nil {
+			(*call)()
+		}
+	}
 }
 
 // recent returns request.filters. q may be nil.
@@ -88,9 +97,57 @@ func (m *ConsumerManager) Compensate(group, topic string, sub *Subscription) {
 		r.enterFilter(q, sub, now)
 		return
 	}
-	if f.at.Store(now); f.onReturn.Load() != nil {
-		if call := f.onReturn.Swap(nil); call != nil {
-			(*call)()
+	f.at.Store(now)
+	f.returned()
+}
+
+// Expect adds a filter that an earlier master knew to the RecentFilters. A heartbeat counts as its return too.
+func (m *ConsumerManager) Expect(group, topic string, sub *Subscription) {
+	r, now := &m.requested, clock.Steady(m.clock)
+	if q := r.enter(group, topic); q != nil {
+		q.at.Store(now)
+		r.enterFilter(q, sub, now)
+		if f := q.filter(sub); f != nil {
+			f.at.Store(now)
+			f.expected.Store(true)
+		}
+	}
+}
+
+// noteHeartbeat reports the return of a member's expected filters. from may be nil.
+func (r *requested) noteHeartbeat(group string, from *member) {
+	if from == nil || r.filters.Load() == 0 {
+		return
+	}
+	for topic, sub := range from.subs {
+		if f := r.find(group, topic).filter(sub); f != nil && f.expected.Load() {
+			f.returned()
+		}
+	}
+}
+
+// EachDiffering calls f with the Variants of all groups that share their offsets, and with all RecentFilters. f must neither
+// wait nor call the manager.
+func (m *ConsumerManager) EachDiffering(f func(group, topic string, sub *Subscription)) {
+	for group, c := range m.groups.All() {
+		if all := c.own.variants.Load(); all != nil && !c.Broadcasting() {
+			for topic := range *all {
+				for _, sub := range c.Variants(topic) {
+					f(group, topic, sub)
+				}
+			}
+		}
+	}
+	if m.requested.filters.Load() == 0 {
+		return
+	}
+	m.requested.mu.RLock()
+	defer m.requested.mu.RUnlock()
+	for group, topics := range m.requested.table {
+		for topic, q := range topics {
+			for _, recent := range q.recent() {
+				f(group, topic, recent.sub)
+			}
 		}
 	}
 }
@@ -187,7 +244,12 @@ func (m *ConsumerManager) LastFilter(group, topic string) *Subscription {
 func (m *ConsumerManager) PoppedTopics(group string) (out []string) {
 	m.requested.mu.RLock()
 	defer m.requested.mu.RUnlock()
-	return slices.AppendSeq(out, maps.Keys(m.requested.table[group]))
+	for topic, q := range m.requested.table[group] {
+		if q.sub.Load() != nil { // else it is only expected
+			out = append(out, topic)
+		}
+	}
+	return out
 }
 
 // ExpireCompensated forgets subscriptions of pops that have not come again for a time in ms (Java

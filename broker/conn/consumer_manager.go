@@ -133,7 +133,7 @@ func (m *ConsumerManager) Register(r Registration, notify bool) (resend bool, er
 		c.noteSignature(r.Client.ID, r.Subscription)
 	}
 	conflict, over := c.report(r.Client.heard)
-	cl := c.clients[r.Client.Conn.ID()]
+	cl, own := c.clients[r.Client.Conn.ID()], c.own.byConn[r.Client.Conn.ID()]
 	ghosts, twice := c.noteBeat(cl)
 	var conns []reactor.Conn
 	tell := (fresh || topics) && notify && model != body.Broadcasting
@@ -143,6 +143,7 @@ func (m *ConsumerManager) Register(r Registration, notify bool) (resend bool, er
 	c.mu.Unlock()
 	m.mu.Unlock()
 	m.say(r.Group, cl, conflict, over, twice)
+	m.requested.noteHeartbeat(r.Group, own)
 	if tell {
 		m.on.Changed(r.Group, conns)
 	}

@@ -11,8 +11,9 @@ import (
 // maxDoubts bounds the memory of the doubts to 8 MiB.
 const maxDoubts = 1024
 
-// doubt stands for the skipped messages of a queue that only the filter of a recent pop wants. Its consumer may have changed
-// its filter or left, so they count only once a pop brings that filter again. Doubts are neither saved nor replicated.
+// doubt stands for the skipped messages of a queue that only a filter of a recent pop or of the last master wants. Its
+// consumer may have changed its filter or left, so they count only once that filter returns. Doubts are neither saved nor
+// replicated.
 type doubt struct {
 	pop.GroupQueue
 	filter *conn.Subscription

@@ -15,7 +15,7 @@ type search struct {
 	topic    string
 	own      store.MessageFilter
 	from, to codec.QueueOffset
-	// members are the filters of the heartbeats, and recent those of the pops.
+	// members are the filters of the heartbeats, and recent those of the pops and of the last master.
 	members, recent []*conn.Subscription
 	// found is what a member wants, and doubtful is what only recent filters want.
 	found    []codec.QueueOffset

@@ -64,7 +64,10 @@ func (t *Tracker) set(q pop.GroupQueue, c *tally) {
 }
 
 // Watch implements tablelog.Shared.
-func (t *Tracker) Watch(changed func()) { t.unshared.Watch(changed) }
+func (t *Tracker) Watch(changed func()) {
+	t.unshared.Watch(changed)
+	t.unsharedFilters.Watch(changed)
+}
 
 // Changes implements tablelog.Shared.
 func (t *Tracker) Changes() tablelog.Entries {
@@ -73,6 +76,9 @@ func (t *Tracker) Changes() tablelog.Entries {
 	e := tablelog.Entries{}
 	for q := range t.unshared.Take() {
 		e[keyOf(q)] = t.queues[q].encode()
+	}
+	for f := range t.unsharedFilters.Take() {
+		e[f.key()] = t.encodeFilter(f)
 	}
 	return e
 }
@@ -85,6 +91,9 @@ func (t *Tracker) Snapshot() tablelog.Entries {
 	for q, c := range t.queues {
 		e[keyOf(q)] = c.encode()
 	}
+	for f := range t.filters {
+		e[f.key()] = t.encodeFilter(f)
+	}
 	return e
 }
 
@@ -93,6 +102,11 @@ func (t *Tracker) Apply(changes tablelog.Entries) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for key, value := range changes {
+		var f groupFilter
+		if _, err := fmt.Sscanf(key, filterKeyFormat, &f.topic, &f.group, &f.kind, &f.expression); err == nil {
+			t.setFilter(f, value != nil)
+			continue
+		}
 		var q pop.GroupQueue
 		var s summary
 		if _, err := fmt.Sscanf(key, keyFormat, &q.Topic, &q.Group, &q.QueueID); err != nil {

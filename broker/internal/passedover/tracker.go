@@ -34,12 +34,14 @@ type Tracker struct {
 	Clock     clock.Clock
 	Log       *slog.Logger
 
-	file     persist.JSONTable[json.RawMessage]
-	unshared tablelog.Dirty[pop.GroupQueue]
+	file            persist.JSONTable[json.RawMessage]
+	unshared        tablelog.Dirty[pop.GroupQueue]
+	unsharedFilters tablelog.Dirty[groupFilter]
 
-	mu     sync.Mutex
-	queues map[pop.GroupQueue]*tally
-	doubts map[doubt]*tally
+	mu      sync.Mutex
+	queues  map[pop.GroupQueue]*tally
+	doubts  map[doubt]*tally
+	filters map[groupFilter]time.Time // when each was last seen beside another
 }
 
 type tally struct {

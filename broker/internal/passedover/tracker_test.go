@@ -1,6 +1,9 @@
 package passedover
 
 import (
+	"fmt"
+	"log/slog"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -9,6 +12,7 @@ import (
 	"skylark/broker/internal/servicetest"
 	"skylark/broker/pop"
 	"skylark/codec"
+	"skylark/codec/body"
 	"skylark/internal/shared/insight"
 )
 
@@ -69,5 +73,43 @@ func TestDoubtsAreBoundedAndCountOnceForSeveralFilters(t *testing.T) {
 		require.False(t, tracker.suspect(q, b, all[:1]))
 		tracker.Forget("g")
 		require.Empty(t, tracker.confirm("g", "T", a))
+	})
+}
+
+func TestSavedFiltersAreBoundedAndOnlyAMasterChangesThem(t *testing.T) {
+	servicetest.Run(t, "", func(t *testing.T, e *servicetest.Env) {
+		start := func() *Tracker {
+			tracker := &Tracker{Store: e.Store, Clock: e.Clock,
+				Consumers: conn.NewConsumerManager(e.Clock, slog.New(slog.DiscardHandler), conn.ExpiredTimeout, conn.Events{})}
+			tracker.Load(e.FS, "/")
+			return tracker
+		}
+		tracker := start()
+		popWith := func(group, kind, expression string) {
+			s, err := conn.NewSubscription(&body.SubscriptionData{SubString: expression, ExpressionType: kind})
+			require.NoError(t, err)
+			tracker.Consumers.Compensate(group, "T", s)
+		}
+		const sql = `region = '"eu" %d'`
+		popWith("g", body.ExpressionSQL92, sql)
+		popWith("g", body.ExpressionTag, strings.Repeat("A", maxFilterBytes+1))
+		tracker.NoteFilters(false)
+		require.Empty(t, tracker.Snapshot())
+		tracker.NoteFilters(true)
+		tracker.Save()
+
+		tracker = start()
+		tracker.ExpectFilters()
+		expected := tracker.Consumers.RecentFilters("g", "T")
+		require.Len(t, expected, 1)
+		require.Equal(t, sql, expected[0].Data.SubString)
+		require.False(t, expected[0].IsTag())
+
+		for i := range maxFilters {
+			popWith(fmt.Sprint(i), "", "A")
+			popWith(fmt.Sprint(i), "", "B")
+		}
+		tracker.NoteFilters(true)
+		require.Len(t, tracker.Snapshot(), maxFilters)
 	})
 }

@@ -2,6 +2,7 @@ package operations_test
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -163,4 +164,62 @@ func TestLiteBroadcastersPassNothingOverBeforeTheirHeartbeats(t *testing.T) {
 		}
 		require.NotContains(f, f.a.Log.String(), "passed over")
 	})
+}
+
+// waysToAsk each make a new member of group g with a tag, which asks for the messages of queue 0.
+var waysToAsk = map[string]func(f *fleet, tag string){
+	"pop": func(f *fleet, tag string) { f.popTag(tag) },
+	"push": func(f *fleet, tag string) {
+		member := f.a.Dial()
+		member.Beat(tag, Consumer(f, "g", 1, "T "+tag))
+		member.PullGroup("g", "T", 0, 1)
+	},
+	"lite pull": func(f *fleet, tag string) {
+		f.a.Do(PullWith("g", "T", 0, 0, func(h *codec.PullMessageHeader) {
+			h.SysFlag, h.Subscription = h.SysFlag|codec.PullFlagLitePull, []byte(tag)
+		}))
+	},
+}
+
+func TestMessagesPassedOverAfterARestartCountOnceTheirMemberIsBack(t *testing.T) {
+	// Members with the tags before work until the broker stops. Afterwards B passes over 20 messages of tag A.
+	f := func(name, before string, stop func(*fleet), wait time.Duration, next string, want int64) {
+		for way, ask := range waysToAsk {
+			t.Run(name+"/"+way, func(t *testing.T) {
+				twoBrokers(t, "", func(f *fleet) {
+					f.a.Commit("g", "T", 0, 0)
+					for tag := range strings.FieldsSeq(before) {
+						ask(f, tag)
+					}
+					Elapse(6 * time.Second) // the tables are saved
+					stop(f)
+					f.a.SendN("T", 0, 20)
+					Elapse(time.Second)
+					ask(f, "B")
+					require.Zero(f, f.passedOver())
+					Elapse(wait)
+					f.a.Peer = f.a.Dial()
+					ask(f, next)
+					require.Equal(f, want, f.passedOver())
+				})
+			})
+		}
+	}
+	restart := func(f *fleet) { f.a = f.a.Restart() }
+	const heartbeat, long = 30 * time.Second, 5 * time.Minute
+	f("restart", "A B", restart, heartbeat, "A", 20)
+	f("kill", "A B", func(f *fleet) { f.a = f.a.Kill() }, heartbeat, "A", 20)
+	f("two restarts", "A B", func(f *fleet) { restart(f); Elapse(6 * time.Second); restart(f) }, heartbeat, "A", 20)
+	f("long outage", "A B", func(f *fleet) { f.a.HangUpAndStop(); Elapse(time.Hour); restart(f) }, heartbeat, "A", 20)
+	f("all tags", "* B", restart, heartbeat, "*", 20)
+
+	f("one filter", "B B", restart, heartbeat, "B", 0)
+	f("the deploy ends in the outage", "A B", restart, heartbeat, "B", 0)
+	f("a wider filter joins", "B", restart, heartbeat, "A||B", 0)
+	f("a wider filter joins after a deploy", "A B", restart, heartbeat, "A||B", 0)
+	f("the old filter returns much later", "A B", restart, long, "A", 0)
+	f("the deploy was long ago", "A B", func(f *fleet) {
+		Elapse(2 * long)
+		restart(f)
+	}, heartbeat, "A", 0)
 }
