@@ -44,7 +44,8 @@ func (svc *Service) Ack(items []pop.AckItem) store.PhyOffset {
 	return end
 }
 
-// checkMessage returns an error unless POP is on and the queue holds the message.
+// checkMessage returns an error unless POP is on and the queue has had the message. Unlike in Java, it may have been hidden
+// or deleted in flight, since an orderly queue or key waits for its ack. The engine knows whether the receipt is open.
 func (svc *Service) checkMessage(topicName string, queueID int32, at codec.QueueOffset, remote netip.AddrPort) error {
 	if svc.o.Delivery.Engines().Timer == nil {
 		return errNoTimer
@@ -58,20 +59,11 @@ func (svc *Service) checkMessage(topicName string, queueID int32, at codec.Queue
 			"queueId[%d] is illegal, topic:[%s] topicConfig.readQueueNums:[%d] consumer:[%s]", queueID, topicName,
 			t.Config.ReadQueueNums, remote)
 	}
-	lo, hi := svc.firstAckable(topicName, queueID), svc.o.Store.NextOffset(topicName, queueID)
-	if at < lo || at >= hi {
+	if hi := svc.o.Store.NextOffset(topicName, queueID); at < 0 || at >= hi {
 		return refusal.Newf(codec.RespNoMessage, "offset is illegal, key:%s@%d, commit:%d, store:%d~%d", topicName,
-			queueID, at, lo, hi)
+			queueID, at, svc.o.Store.MinOffset(topicName, queueID), hi)
 	}
 	return nil
-}
-
-// firstAckable lets consumers finish messages that were hidden in flight. An orderly queue waits for that.
-func (svc *Service) firstAckable(topicName string, queueID int32) codec.QueueOffset {
-	if svc.o.Store.Horizon(topicName).Before > 0 {
-		return 0
-	}
-	return svc.o.Store.MinOffset(topicName, queueID)
 }
 
 // hasQueue is also true for a queue that was taken from its topic while messages were in flight.
@@ -127,11 +119,11 @@ func (svc *Service) ackEntry(a *body.BatchAck, brokerName string) (end codec.Phy
 		}
 		return 0, errs
 	}
-	lo, hi := svc.firstAckable(topicName, a.QueueID), svc.o.Store.NextOffset(topicName, a.QueueID)
+	hi := svc.o.Store.NextOffset(topicName, a.QueueID)
 	good := offsets[:0]
 	for _, at := range offsets {
-		if at < lo || at >= hi {
-			errs = append(errs, fmt.Errorf("%w: offset %d is not in [%d, %d)", pop.ErrSettled, at, lo, hi))
+		if at < 0 || at >= hi {
+			errs = append(errs, fmt.Errorf("%w: offset %d is not in [0, %d)", pop.ErrSettled, at, hi))
 			continue
 		}
 		good = append(good, at)
