@@ -98,11 +98,7 @@ func groupChange(name string, c *body.SubscriptionGroupConfig, own *group.Group,
 	if own != nil {
 		present = own.Config.Attributes
 	}
-	wanted, inherited := wantedAttributes(c.Attributes, present, inherited, func(change map[string]string) error {
-		probe := body.NewSubscriptionGroupConfig(name)
-		probe.Attributes = change
-		return group.Check(probe)
-	})
+	wanted, inherited := wantedAttributes(c.Attributes, present, inherited, checkGroupAttribute)
 	change := *c
 	change.GroupName, change.Attributes = name, map[string]string{}
 	for key := range present {
@@ -114,6 +110,12 @@ func groupChange(name string, c *body.SubscriptionGroupConfig, own *group.Group,
 		}
 	}
 	return &change, inherited
+}
+
+func checkGroupAttribute(key, value string) error {
+	probe := body.NewSubscriptionGroupConfig("probe")
+	probe.Attributes = map[string]string{"+" + key: value}
+	return group.Check(probe)
 }
 
 // dropGroups deletes the groups that the source no longer has. A source that has lost its store must not take the offsets

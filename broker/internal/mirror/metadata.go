@@ -140,9 +140,9 @@ func (r *runner) followTopics(s *survey) (err error) {
 	return nil
 }
 
-// wantedAttributes returns the source's attributes that are known here, with those that were added here. inherited are the
+// wantedAttributes returns the source's attributes that are valid here, with those that were added here. inherited are the
 // keys that came from the source, before and now.
-func wantedAttributes(source, present map[string]string, inherited []string, check func(change map[string]string) error,
+func wantedAttributes(source, present map[string]string, inherited []string, check func(key, value string) error,
 ) (wanted map[string]string, keys []string) {
 	wanted = map[string]string{}
 	for key, value := range present {
@@ -151,7 +151,7 @@ func wantedAttributes(source, present map[string]string, inherited []string, che
 		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(source)) {
-		if check(map[string]string{"+" + key: source[key]}) == nil {
+		if check(key, source[key]) == nil {
 			wanted[key], keys = source[key], append(keys, key)
 		}
 	}
@@ -171,9 +171,12 @@ func (r *runner) readOnlyConfig(source *body.TopicConfig, own *topic.Topic, t to
 		c.ReadQueueNums--
 	}
 	c.WriteQueueNums = min(max(c.WriteQueueNums, 1), c.ReadQueueNums)
-	c.Attributes, inherited = wantedAttributes(source.Attributes, present, t.Inherited,
-		func(change map[string]string) error { return topic.CheckAttributes(nil, change) })
+	c.Attributes, inherited = wantedAttributes(source.Attributes, present, t.Inherited, checkTopicAttribute)
 	return c, inherited
+}
+
+func checkTopicAttribute(key, value string) error {
+	return topic.CheckAttributes(nil, map[string]string{"+" + key: value})
 }
 
 // isDrained reports whether no group has anything left to read in a queue here.

@@ -186,6 +186,33 @@ func (a *admission) ownAttributes(ids wording.Table, name string) (warnings []st
 	return warnings
 }
 
+// attributeWarnings names the attributes of the source's topics and groups that are left out, because they are invalid here.
+func (r *record) attributeWarnings(ids wording.Table, c *catalog) (warnings []string) {
+	f := func(what string, source map[string]string, inherited []string, check func(key, value string) error) {
+		for key, value := range source {
+			if slices.Contains(inherited, key) {
+				continue
+			}
+			if err := check(key, value); err != nil {
+				warnings = append(warnings,
+					ids.Sprintf("%s is mirrored without its attribute %s; correct it at the source: %v", what, key, err))
+			}
+		}
+	}
+	for name, t := range r.topics {
+		if source := c.topics[name]; source != nil && t.exact() && len(source.Attributes) > 0 {
+			f(ids.Sprintf("topic %s", name), source.Attributes, t.Inherited, checkTopicAttribute)
+		}
+	}
+	for name, g := range r.groups {
+		if source := c.groups[name]; source != nil && len(source.Attributes) > 0 {
+			f(ids.Sprintf(groupPrefix+"%s", name), source.Attributes, g.Inherited, checkGroupAttribute)
+		}
+	}
+	slices.Sort(warnings)
+	return warnings
+}
+
 // permissionWarnings names the topics that take sends at neither site. A promotion cannot keep them so, since the source may
 // have been closed for that very promotion.
 func (r *record) permissionWarnings(ids wording.Table, c *catalog) (warnings []string) {

@@ -74,6 +74,7 @@ func (r *runner) describe(s *survey) {
 		warnf("user %s %v", name, r.changedUsers[name])
 	}
 	warnings = append(warnings, r.record().permissionWarnings(ids, s.catalog)...)
+	warnings = append(warnings, r.record().attributeWarnings(ids, s.catalog)...)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.report.Warnings, r.warningIDs, r.report.Upstream = limitWarnings(ids, warnings), wording.Table{}, s.catalog.upstream()

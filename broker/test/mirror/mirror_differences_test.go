@@ -82,3 +82,24 @@ func TestMirrorReportsUsersThatHaveChangedSinceTheirCopy(t *testing.T) {
 		})
 	})
 }
+
+func TestMirrorWarnsOfAttributesThatItCannotCopy(t *testing.T) {
+	TwoSites(t, "", func(t *testing.T, source, target *Site) {
+		source.SetOrderScope("key")
+		Permitted(t, source.GroupAttribute("+priority.factor", "7"))
+		Permitted(t, source.CreateWithAttributes("R", "+reserve.time=5"))
+		// No request stores such values, but another program or an edited file can hold them.
+		source.Groups.Get("g").Config.Attributes["order.scope"] = "keys"
+		source.Topics.Get("R").Config.Attributes["reserve.time"] = "5h"
+		target.Mirror(source.Creation())
+		require.Equal(t, map[string]string{"priority.factor": "7"}, target.Groups.Get("g").Config.Attributes)
+		require.Regexp(t, `group g is mirrored without .*order.scope is "keys": want one of \[queue key\]`, warningsOf(target))
+		require.Regexp(t, `topic R is mirrored without .*reserve.time is "5h"; want hours`, warningsOf(target))
+
+		source.SetOrderScope("key")
+		Permitted(t, source.CreateWithAttributes("R", "+reserve.time=5"))
+		Elapse(time.Minute)
+		require.True(t, target.Groups.Get("g").OrdersByKey())
+		require.Empty(t, warningsOf(target))
+	})
+}

@@ -431,6 +431,7 @@ export default {
   "the source does not give its users out: {}": '源集群不提供其用户：{}',
   "the source does not serve offset {} now": '源集群目前不提供位点 {} 的消息',
   "the source cannot forward late requests with its TLS settings and its inner user, so direct clients will pause until their next route: {}": '源集群无法以其 TLS 设置和内部用户转发迟到的请求，直连客户端将暂停到下次获取路由：{}',
+  "{} is mirrored without its attribute {}; correct it at the source: {}": '{} 已镜像，但不含其属性 {}；请在源端更正：{}',
   "topic {} has the attribute {} only here, and keeps it": '主题 {} 的属性 {} 只存在于此处，将予以保留',
   "topic {} is read-only at the source, but a promotion makes it writable here": '主题 {} 在源集群只读，但切换写入后在此处可写',
   "group {} is deleted at the source, and stays here until no queue fails": '消费组 {} 已在源集群删除，在此处保留到没有队列出错为止',
