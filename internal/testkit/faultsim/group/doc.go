@@ -33,6 +33,8 @@
 //   - An archived message outlasts the log, and a deleted key stays deleted. A handover repeats no message.
 //   - A popped message stays invisible for its time, and does not come again after its ack.
 //   - A queue lock and an orderly message have one holder, and orderly messages are not skipped.
+//   - With order.scope=key, a key has one holder and keeps its order. A pop like that of a gRPC push consumer gets one key.
+//     In either scope, a pop that asks for one message of each key gets no second one.
 //   - Each member of a broadcasting group, which acts as Java's push consumer does, gets every message since its start.
 //     If the master knew it during a reset, it gets those from the new offset again, even if answers are lost.
 //   - Offsets, resets, topics, groups, request modes, users and policies have their last value, and nothing

@@ -20,12 +20,26 @@ func putOrderScope(scope string) *codec.Command {
 	return request(codec.ReqUpdateAndCreateSubscriptionGroup, nil, g)
 }
 
+// receiveKind is what a pop asks for. A proxy asks for oneKey for a gRPC push consumer, and for onePerKey if its SDK goes on
+// after a failure.
+type receiveKind string
+
+const anyKeys, oneKey, onePerKey receiveKind = "any keys", "one key", "one per key"
+
+func (k receiveKind) ask(h *codec.PopMessageRequestHeader) {
+	if k != anyKeys {
+		h.OneKey, h.OnePerKey = new(true), new(k == onePerKey)
+	}
+}
+
 // keyedConsumer stands for the members of a group that orders by key, and now and then by queue. A message's key is its
 // offset modulo keyedKeys.
 type keyedConsumer struct {
 	*world
 	*session
 	held []heldMessage
+	// byKey means that the group is known to order by key. It never is once a change to queue may still be under way.
+	byKey, unanswered bool
 	// The first unfinished message of each key is at least done, by the acks that succeeded, and at most perhapsDone.
 	done, perhapsDone [keyedKeys]codec.QueueOffset
 }
@@ -33,6 +47,7 @@ type keyedConsumer struct {
 func (c *keyedConsumer) setUp(master *machine) {
 	c.must(master, putTopicWith(keyedPops.topic, 1, longReserve))
 	c.must(master, putOrderScope("key"))
+	c.byKey = true
 	var data []byte
 	for i := range keyedCount {
 		data = sure(codec.AppendBatchEntry(data, codec.BatchEntry{Body: []byte("k"),
@@ -48,22 +63,30 @@ func (c *keyedConsumer) step() {
 	switch n := c.session.rnd.IntN(20); {
 	case n == 0:
 		scope := pick(c.session.rnd, "key", "key", "queue")
-		c.call(putOrderScope(scope), "order by "+scope)
+		answer := c.call(putOrderScope(scope), "order by "+scope)
+		c.unanswered = c.unanswered || scope == "queue" && answer == nil
+		c.byKey = scope == "key" && !c.unanswered && (succeeded(answer) || c.byKey)
 	case n < 12 && len(c.held) > 0:
 		c.acknowledge(pick(c.session.rnd, c.held...).at.offset % keyedKeys)
 	default:
-		c.popSome(pick(c.session.rnd, 1, 1, 2, 9))
+		c.popSome(pick(c.session.rnd, 1, 1, 2, 9, 9), pick(c.session.rnd, anyKeys, anyKeys, oneKey, onePerKey))
 	}
 }
 
-func (c *keyedConsumer) popSome(count int) int {
+func (c *keyedConsumer) popSome(count int, kind receiveKind) int {
 	began, last := time.Now(), map[codec.QueueOffset]codec.QueueOffset{}
-	got := c.deliveries(c.call(keyedPops.pop(count), "keyed pop"))
+	got := c.deliveries(c.call(keyedPops.pop(count, kind.ask), fmt.Sprintf("keyed pop of %d, %s", count, kind)))
 	c.held = slices.DeleteFunc(c.held, func(h heldMessage) bool { return !time.Now().Before(h.until) })
 	for _, d := range got {
 		at, key := d.at.offset, d.at.offset%keyedKeys
 		c.session.note("got offset %d", at)
 		before, follows := last[key]
+		if follows && kind == onePerKey {
+			c.failf("two messages of a key: offsets %d and %d are in one response", before, at)
+		}
+		if first := got[0].at.offset; kind != anyKeys && c.byKey && key != first%keyedKeys {
+			c.failf("two keys: offsets %d and %d are in one response", first, at)
+		}
 		switch last[key] = at; {
 		case follows && at != before+keyedKeys, !follows && at > c.perhapsDone[key]:
 			c.failf("keyed message skipped: offset %d overtakes one of its key", at)
@@ -99,7 +122,7 @@ func (c *keyedConsumer) acknowledge(key codec.QueueOffset) {
 // finish consumes until the group's offset is at the end. Then it resets the group, which may read from an archive next.
 func (c *keyedConsumer) finish(master *machine) {
 	c.await("the keyed consumer has finished", func() bool {
-		for c.popSome(32); len(c.held) > 0; {
+		for c.popSome(32, anyKeys); len(c.held) > 0; {
 			c.acknowledge(c.held[0].at.offset % keyedKeys)
 		}
 		at, err := c.client.ConsumerOffset(c.t.Context(), master.addr(), keyedPops.group, keyedPops.topic, 0)

@@ -137,10 +137,14 @@ type popper struct {
 	orderly      bool
 }
 
-func (p popper) pop(count int) *codec.Command {
-	return request(codec.ReqPopMessage, &codec.PopMessageRequestHeader{ConsumerGroup: p.group, Topic: p.topic,
+func (p popper) pop(count int, alter ...func(*codec.PopMessageRequestHeader)) *codec.Command {
+	h := &codec.PopMessageRequestHeader{ConsumerGroup: p.group, Topic: p.topic,
 		QueueID: -1, MaxMsgNums: int32(count), InvisibleTime: p.invisible.Milliseconds(), Order: p.orderly,
-		BornTime: time.Now().UnixMilli()}, nil)
+		BornTime: time.Now().UnixMilli()}
+	for _, f := range alter {
+		f(h)
+	}
+	return request(codec.ReqPopMessage, h, nil)
 }
 
 func (p popper) ack(receipt pop.Receipt) *codec.Command {
