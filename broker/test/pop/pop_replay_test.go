@@ -46,6 +46,17 @@ func resetToStart(t *testing.T, b *Instance) {
 
 var replayedMessages = []string{"a:0", "b:1", "c:2", "d:3", "e:4"}
 
+// sendAndConsume sends replayedMessages, and pops and acknowledges up to n of them.
+func sendAndConsume(b *Instance, scope string, n int) {
+	if scope == "key" {
+		b.SetOrderScope(scope)
+	}
+	b.SendKeyed(replayedMessages...)
+	for _, m := range popInScope(b, scope, n) {
+		b.MustAck(m)
+	}
+}
+
 // waysBack each take group g to the start of T.
 var waysBack = map[string]func(*testing.T, *Instance){
 	"reset": resetToStart,
@@ -80,13 +91,7 @@ func TestPopsReplayAllAfterEachWayBack(t *testing.T) {
 		for _, scope := range []string{"none", "queue", "key"} {
 			for _, then := range []string{"runs on", "is killed"} {
 				runReplay(t, way+", order "+scope+", "+then, func(t *testing.T, b *Instance) {
-					if scope == "key" {
-						b.SetOrderScope(scope)
-					}
-					b.SendKeyed(replayedMessages...)
-					for _, m := range popInScope(b, scope, 2) {
-						b.MustAck(m)
-					}
+					sendAndConsume(b, scope, 2)
 					open := popInScope(b, scope, 2)
 					b.MustAck(open[1])
 					Elapse(periodicSave)
@@ -138,13 +143,7 @@ func TestWayBackWakesANotification(t *testing.T) {
 	for _, way := range []string{"reset", "clone", "commit of a tool"} {
 		for _, scope := range []string{"none", "queue", "key"} {
 			runReplay(t, way+", order "+scope, func(t *testing.T, b *Instance) {
-				if scope == "key" {
-					b.SetOrderScope(scope)
-				}
-				b.SendKeyed(replayedMessages...)
-				for _, m := range popInScope(b, scope, 9) {
-					b.MustAck(m)
-				}
+				sendAndConsume(b, scope, 9)
 				Elapse(periodicSave)
 				waiting := b.Dial().Begin(Request(codec.ReqNotification, &codec.NotificationRequestHeader{ConsumerGroup: "g",
 					Topic: "T", QueueID: -1, PollTime: 20_000, Order: scope != "none"}, nil))
