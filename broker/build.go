@@ -250,7 +250,7 @@ func (b *Broker) buildServices(h inside.Hooks, crashed bool) error {
 func (b *Broker) buildManage() {
 	b.newQueues = newqueues.New(newqueues.Options{Config: b.o.Config, Clock: b.o.Clock, Log: b.log, Self: b.self,
 		Tasks: b.tasks, Store: b.store, Topics: b.topics, Statics: b.statics, Offsets: b.offsets, Registrar: b.registrar,
-		Writable: b.mirrors.Writable, Roster: b.roster, Stale: b.stale})
+		Groups: b.groups, Writable: b.mirrors.Writable, Roster: b.roster, Stale: b.stale})
 	b.manage = manage.New(manage.Options{
 		Config: b.o.Config, FS: b.o.FS, Clock: b.o.Clock, Log: b.log, Self: b.self, Durable: b.durable, Store: b.store,
 		Stats: b.stats, Topics: b.topics, Statics: b.statics, Groups: b.groups, Offsets: b.offsets, Filters: b.filters,

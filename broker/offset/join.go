@@ -47,9 +47,9 @@ func (m *Manager) Joined(group, topic string, logEnd codec.PhyOffset) codec.PhyO
 	return logEnd
 }
 
-// StartAtBeginning commits 0 for a group in those of a topic's first queues in which it has no offset.
-func (m *Manager) StartAtBeginning(group, topic string, queues int32) error {
-	for id := range queues {
+// StartAtBeginning commits 0 for a group in those of some queues in which it has no offset.
+func (m *Manager) StartAtBeginning(group, topic string, queueIDs []int32) error {
+	for _, id := range queueIDs {
 		c, err := m.cell(group, topic, id)
 		if err != nil {
 			return err

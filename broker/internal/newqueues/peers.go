@@ -19,7 +19,7 @@ import (
 
 // ask starts the consumers that the other brokers of a topic name. silent has the brokers that have failed in this round.
 func (svc *Service) ask(name string, silent map[string]error) (failure error) {
-	if svc.o.Statics.Get(name) != nil || svc.o.Writable(name) != nil {
+	if svc.o.Writable(name) != nil {
 		return nil
 	}
 	route, err := svc.o.Registrar.Route(name)
@@ -63,21 +63,40 @@ func (svc *Service) startGroupsOf(addr, name string, queues int32) error {
 			continue
 		}
 		commits, err := svc.hasOffset(addr, group, name, queues)
-		if t := svc.o.Topics.Get(name); commits && t != nil && !svc.o.Self.IsSlave() {
-			err = svc.o.Offsets.StartAtBeginning(group, name, t.Config.ReadQueueNums)
+		if physical, _ := svc.ownQueues(name); commits {
+			err = svc.o.Offsets.StartAtBeginning(group, name, physical)
 		}
 		if err != nil {
 			return err
 		}
 	}
-	return nil
+	return svc.createGroupsOf(addr, slices.DeleteFunc(list.GroupList, func(group string) bool {
+		return svc.o.Groups.Get(group) != nil || len(svc.o.Offsets.Offsets(group, name)) == 0
+	}))
+}
+
+// createGroupsOf creates groups as their first heartbeats would, so that metrics and drains see their lag. It leaves out
+// those of which the other broker has only kept the offsets.
+func (svc *Service) createGroupsOf(addr string, groups []string) error {
+	if len(groups) == 0 || !svc.o.Config.Broker().AutoCreateSubscriptionGroup {
+		return nil
+	}
+	var theirs body.SubscriptionGroupWrapper
+	resp, err := svc.call(addr, codec.ReqGetAllSubscriptionGroupConfig, nil)
+	if err == nil {
+		err = body.Decode(resp.Body, &theirs)
+	}
+	if err == nil && !svc.o.Self.IsSlave() {
+		svc.o.Groups.FindAll(slices.DeleteFunc(groups, func(g string) bool { return theirs.SubscriptionGroupTable[g] == nil }))
+	}
+	return err
 }
 
 // hasOffset tells a group that commits from one that is only connected, as a broadcasting one is.
 func (svc *Service) hasOffset(addr, group, name string, queues int32) (bool, error) {
 	for id := range min(queues, topic.MaxQueueNums) {
 		_, err := svc.call(addr, codec.ReqQueryConsumerOffset, &codec.QueryConsumerOffsetRequestHeader{ConsumerGroup: group,
-			Topic: name, QueueID: id, SetZeroIfNotFound: new(false)})
+			TopicHeader: codec.TopicHeader{Logical: new(false)}, Topic: name, QueueID: id, SetZeroIfNotFound: new(false)})
 		if !client.IsResponse(err, codec.RespQueryNotFound) {
 			return err == nil, err
 		}
@@ -101,10 +120,27 @@ func (svc *Service) startBroadcastersOf(addr, name string) error {
 		known[r] = true
 	}
 	unknown := slices.DeleteFunc(theirs.List, func(r insight.Reader) bool { return known[r] })
-	if t := svc.o.Topics.Get(name); t != nil && !svc.o.Self.IsSlave() {
-		svc.owe(unknown, Range(0, t.Config.ReadQueueNums), svc.firstStoreTime(name))
-	}
+	_, logical := svc.ownQueues(name)
+	svc.owe(unknown, logical, svc.firstStoreTime(name))
 	return nil
+}
+
+// ownQueues returns the queues of a topic that begin on this master, as the store and as clients number them. One that has
+// moved here continues at the offsets of its former broker.
+func (svc *Service) ownQueues(name string) (physical, logical []int32) {
+	t, static := svc.o.Topics.Get(name), svc.o.Statics.Get(name)
+	if t == nil || svc.o.Self.IsSlave() {
+		return nil, nil
+	} else if static == nil {
+		all := Range(0, t.Config.ReadQueueNums)
+		return all, all
+	}
+	for id, items := range static.HostedQueues {
+		if len(items) == 1 && items[0].BrokerName == static.BrokerName {
+			physical, logical = append(physical, items[0].QueueID), append(logical, id)
+		}
+	}
+	return physical, logical
 }
 
 func (svc *Service) call(addr string, code int, header any) (*codec.Command, error) {

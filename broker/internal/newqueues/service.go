@@ -14,6 +14,7 @@ import (
 	"sync"
 	"time"
 
+	"skylark/broker/group"
 	"skylark/broker/internal/local"
 	"skylark/broker/internal/registry"
 	"skylark/broker/internal/roster"
@@ -47,6 +48,7 @@ type Options struct {
 	Store     *store.MessageStore
 	Topics    *topic.Manager
 	Statics   *statictopic.Manager
+	Groups    *group.Manager
 	Offsets   *offset.Manager
 	Roster    *roster.Table
 	Stale     *stale.Table

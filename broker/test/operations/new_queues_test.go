@@ -66,10 +66,34 @@ func TestStoppedGroupBeginsANewBrokerAtItsFirstMessage(t *testing.T) {
 func TestTopicThatASendCreatesGetsTheGroupsOfItsOtherBrokers(t *testing.T) {
 	twoBrokers(t, "", func(f *fleet) {
 		f.a.Commit("g", "T", 0, 0)
+		f.a.CreateGroup("deleted", nil)
+		f.a.Commit("deleted", "T", 0, 0)
+		f.must("group delete", "group=deleted keepOffsets=true")
 		f.b.MustSend("T", 0, "", "x")
 		Elapse(time.Second)
-		require.EqualValues(f, 1, f.b.Lag("g", "T", 0).BrokerOffset)
+		require.Nil(f, f.b.Groups.Get("deleted"))
 		require.Zero(f, f.b.OffsetOfGroup("g", "T", 0))
+		require.EqualValues(f, 1, f.b.LagOf("g"))
+		f.fails("broker retire", "name=broker-b grace=0s wait=5s", "g (unread, group offline: 1)")
+		f.must("group delete", "group=g")
+		require.Equal(f, []string{"deleted"}, f.b.Offsets.GroupsOf("T"))
+	})
+}
+
+func TestStaticTopicGainsAQueueOnANewBroker(t *testing.T) {
+	twoBrokers(t, "", func(f *fleet) {
+		Permitted(f, f.a.Do(StaticRequest(f.T, "S", 1, 2, nil)))
+		f.a.Commit("g", "S", 0, 0)
+		spread := func(_ *codec.CreateTopicRequestHeader, d *body.TopicQueueMappingDetail) {
+			added, moved := d.HostedQueues[0][0], d.HostedQueues[1][0]
+			added.BrokerName, moved.BrokerName, moved.Gen, moved.LogicOffset = "broker-b", "broker-b", 1, 1000
+			d.BrokerName, d.TotalQueues = "broker-b", 3
+			d.HostedQueues = map[int32][]body.LogicQueueMappingItem{1: {d.HostedQueues[1][0], moved}, 2: {added}}
+		}
+		Permitted(f, f.b.Do(StaticRequest(f.T, "S", 2, 2, spread)))
+		Elapse(time.Second)
+		require.Equal(f, map[int32]codec.QueueOffset{0: 0}, f.b.Offsets.Offsets("g", "S"), "not in the queue that has moved")
+		require.Zero(f, f.b.OffsetOfGroup("g", "S", 2))
 	})
 }
 
