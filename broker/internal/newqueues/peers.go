@@ -18,9 +18,13 @@ import (
 )
 
 // ask starts the consumers that the other brokers of a topic name. silent has the brokers that have failed in this round.
+// A broker that has answered is not asked again while another is silent, since it would name later consumers too.
 func (svc *Service) ask(name string, silent map[string]error) (failure error) {
+	awaited := svc.awaited[name]
 	if svc.o.Writable(name) != nil {
 		return nil
+	} else if awaited != nil && !slices.ContainsFunc(awaited, func(broker string) bool { return silent[broker] == nil }) {
+		return fmt.Errorf("%s: %w", awaited[0], silent[awaited[0]])
 	}
 	route, err := svc.o.Registrar.Route(name)
 	if client.IsResponse(err, codec.RespTopicNotExist) {
@@ -28,21 +32,24 @@ func (svc *Service) ask(name string, silent map[string]error) (failure error) {
 	} else if err != nil {
 		return errors.Join(registry.ErrNoRoute, err)
 	}
+	delete(svc.awaited, name)
 	for _, q := range route.QueueDatas {
 		i := slices.IndexFunc(route.BrokerDatas, func(d *body.BrokerData) bool { return d.BrokerName == q.BrokerName })
-		if i < 0 || q.BrokerName == svc.o.Config.Broker().BrokerName || len(route.BrokerDatas[i].BrokerAddrs) == 0 {
+		if i < 0 || q.BrokerName == svc.o.Config.Broker().BrokerName || len(route.BrokerDatas[i].BrokerAddrs) == 0 ||
+			awaited != nil && !slices.Contains(awaited, q.BrokerName) {
 			continue
 		}
 		addrs := route.BrokerDatas[i].BrokerAddrs
 		addr := addrs[slices.Min(slices.Collect(maps.Keys(addrs)))] // the master if there is one
-		if silent[addr] == nil {
-			silent[addr] = svc.startGroupsOf(addr, name, q.ReadQueueNums)
+		if silent[q.BrokerName] == nil {
+			silent[q.BrokerName] = svc.startGroupsOf(addr, name, q.ReadQueueNums)
 		}
-		if silent[addr] == nil {
-			silent[addr] = svc.startBroadcastersOf(addr, name)
+		if silent[q.BrokerName] == nil {
+			silent[q.BrokerName] = svc.startBroadcastersOf(addr, name)
 		}
-		if err := silent[addr]; err != nil {
+		if err := silent[q.BrokerName]; err != nil {
 			failure = fmt.Errorf("%s: %w", q.BrokerName, err)
+			svc.awaited[name] = append(svc.awaited[name], q.BrokerName)
 		}
 	}
 	return failure

@@ -66,8 +66,9 @@ type Service struct {
 	changed map[string]bool // since the last round
 
 	// Only Run uses the rest. A new master starts them afresh, and so asks again.
-	answered map[string]bool // by new topic: whether all its brokers have answered
-	brokers  []string        // the other brokers that the name servers listed last
+	answered map[string]bool     // by new topic: whether all its brokers have answered
+	awaited  map[string][]string // by topic: the brokers that have not, if only those are to be asked
+	brokers  []string            // the other brokers that the name servers listed last
 	failing  bool
 }
 
@@ -108,11 +109,11 @@ func (svc *Service) round(periodic bool) {
 	svc.changed = map[string]bool{}
 	svc.mu.Unlock()
 	if svc.o.Self.IsSlave() || svc.o.Self.CheckTables() != nil || len(svc.o.Registrar.Servers()) == 0 {
-		svc.answered, svc.brokers = nil, nil
+		svc.answered, svc.awaited, svc.brokers = nil, nil, nil
 		return
 	}
 	if svc.answered == nil {
-		svc.answered = map[string]bool{}
+		svc.answered, svc.awaited = map[string]bool{}, map[string][]string{}
 		for _, t := range svc.o.Topics.All() {
 			if svc.isNew(t.Name) {
 				svc.answered[t.Name] = true // until another broker is listed
@@ -121,16 +122,21 @@ func (svc *Service) round(periodic bool) {
 	}
 	maps.DeleteFunc(changed, func(name string, _ bool) bool { return !svc.isNew(name) })
 	for name := range changed {
-		svc.answered[name] = false
+		svc.askAll(name)
 	}
-	if periodic && len(svc.answered) > 0 {
+	due := changed
+	if periodic {
 		maps.DeleteFunc(svc.answered, func(name string, _ bool) bool { return svc.o.Topics.Get(name) == nil })
+		maps.DeleteFunc(svc.awaited, func(name string, _ []string) bool { return svc.o.Topics.Get(name) == nil })
+		due = svc.answered
+	}
+	if len(due) > 0 { // also between the ticks, because a broker that the routes lack now may be back before the next
 		svc.noteReturns()
 	}
 	var failure error
 	silent := map[string]error{}
-	for name, done := range svc.answered {
-		if done || !periodic && !changed[name] {
+	for name := range due {
+		if svc.answered[name] {
 			continue
 		}
 		err := svc.ask(name, silent)
@@ -156,12 +162,21 @@ func (svc *Service) noteReturns() {
 	}
 	names = slices.DeleteFunc(names, func(name string) bool { return name == svc.o.Config.Broker().BrokerName })
 	if slices.ContainsFunc(names, func(name string) bool { return !slices.Contains(svc.brokers, name) }) {
-		maps.DeleteFunc(svc.answered, func(name string, done bool) bool { return done && !svc.isNew(name) })
-		for name := range svc.answered {
-			svc.answered[name] = false
+		for name, done := range svc.answered {
+			if svc.isNew(name) {
+				svc.askAll(name)
+			} else if done {
+				delete(svc.answered, name)
+			}
 		}
 	}
 	svc.brokers = names
+}
+
+// askAll discards the answers about a topic.
+func (svc *Service) askAll(name string) {
+	svc.answered[name] = false
+	delete(svc.awaited, name)
 }
 
 // isNew reports whether this broker has never had a message of a topic that is older than newFor.

@@ -1,15 +1,23 @@
 package operations_test
 
 import (
+	"bytes"
+	"context"
+	"errors"
 	"fmt"
+	"net"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	. "skylark/broker/internal/brokertest"
+	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/vfs"
 )
 
 // spreads are the ways in which topic T comes to broker-b, other than broker join.
@@ -19,6 +27,14 @@ var spreads = map[string]func(*fleet){
 		f.a.HangUpAndStop()
 		f.b.CreateTopic("T", 2, 6)
 		Elapse(15 * time.Second)
+		f.a = Start(f, f.a.Setup)
+	},
+	"the other broker is down for a second": func(f *fleet) {
+		f.b.CreateTopic("Earlier", 1, 6) // so that broker-b has seen broker-a in the list of brokers
+		Elapse(11 * time.Second)
+		f.a.HangUpAndStop()
+		f.b.CreateTopic("T", 2, 6)
+		Elapse(time.Second)
 		f.a = Start(f, f.a.Setup)
 	},
 	"both restart meanwhile": func(f *fleet) {
@@ -77,6 +93,52 @@ func TestTopicThatASendCreatesGetsTheGroupsOfItsOtherBrokers(t *testing.T) {
 		f.fails("broker retire", "name=broker-b grace=0s wait=5s", "g (unread, group offline: 1)")
 		f.must("group delete", "group=g")
 		require.Equal(f, []string{"deleted"}, f.b.Offsets.GroupsOf("T"))
+	})
+}
+
+// lookups counts the requests on a connection that name a topic "Spread...".
+type lookups struct {
+	net.Conn
+	n *atomic.Int32
+}
+
+func (l lookups) Write(p []byte) (int, error) {
+	l.n.Add(int32(bytes.Count(p, []byte("Spread"))))
+	return l.Conn.Write(p)
+}
+
+func TestOnlyTheBrokerThatHasNotAnsweredIsAskedAgain(t *testing.T) {
+	twoBrokers(t, "", func(f *fleet) {
+		var cut atomic.Bool
+		var requests atomic.Int32
+		s := f.a.Setup
+		s.FS, s.Conf = vfs.NewMem(), s.Conf+"brokerName=broker-c\n"
+		s.Namesrv = client.DialerFunc(func(ctx context.Context, _, addr string) (net.Conn, error) {
+			if cut.Load() && addr == f.b.Self.Addr.Text {
+				return nil, errors.New("no route to host")
+			}
+			conn, err := s.Network.Dial(ctx, addr)
+			return lookups{conn, &requests}, err
+		})
+		cut.Store(true)
+		c := Start(f, s)
+		for i := range 20 {
+			for _, b := range []*Instance{f.a, f.b, c} {
+				b.CreateTopic(fmt.Sprint("Spread", i), 1, 6)
+			}
+		}
+		f.b.CreateGroup("g", nil)
+		f.b.Commit("g", "Spread0", 0, 0)
+		Elapse(15 * time.Second)
+		f.a.CreateGroup("late", nil)
+		f.a.Commit("late", "Spread0", 0, 0)
+		requests.Store(0)
+		Elapse(10 * time.Second)
+		assert.EqualValues(f, 1, requests.Load(), "one lookup finds that the broker is still silent")
+
+		cut.Store(false)
+		Elapse(10 * time.Second)
+		require.Equal(f, []string{"g"}, c.Offsets.GroupsOf("Spread0"), "a later group starts at the end")
 	})
 }
 
