@@ -25,7 +25,8 @@ func (svc *Service) UpdateTopic(c body.TopicConfig, attributes string) (err erro
 func (svc *Service) updateTopics(list ...body.TopicConfig) error {
 	for _, c := range list {
 		if old := svc.o.Topics.Get(c.TopicName); old != nil && svc.o.Statics.Get(old.Name) == nil {
-			svc.o.NewQueues.Adding(old.Name, newqueues.Range(old.Config.ReadQueueNums, c.ReadQueueNums))
+			// A queue may take sends before it becomes readable.
+			svc.o.NewQueues.Adding(old.Name, newqueues.Range(old.Config.ReadQueueNums, max(c.ReadQueueNums, c.WriteQueueNums)))
 		}
 	}
 	if err := svc.o.Horizons.UpdateTopics(list, func() error { return svc.o.Topics.Update(list...) }); err != nil {

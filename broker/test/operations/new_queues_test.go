@@ -240,3 +240,20 @@ func TestStoppedBroadcasterBeginsNewQueuesAtTheirFirstMessages(t *testing.T) {
 		}
 	}
 }
+
+func TestStoppedBroadcasterGetsWhatWasSentBeforeAQueueBecameReadable(t *testing.T) {
+	twoBrokers(t, "", func(f *fleet) {
+		p := f.broadcaster("c", body.ConsumePassively).Peer
+		pullOne(p, "T", 0)
+		p.Close()
+		Elapse(10 * time.Second)
+		f.a.MustCall(codec.ReqUpdateAndCreateTopic, &codec.CreateTopicRequestHeader{Topic: "T", ReadQueueNums: 1,
+			WriteQueueNums: 2, Perm: 6, DefaultTopic: codec.AutoCreateTopicKey, TopicFilterType: "SINGLE_TAG"}, nil)
+		f.a.MustSend("T", 1, "", "hidden")
+		Elapse(time.Second)
+		f.a.CreateTopic("T", 2, 6)
+		f.a.MustSend("T", 1, "", "readable")
+		Elapse(3 * time.Minute)
+		require.Equal(f, []string{"hidden", "readable"}, restarted{"c", body.ConsumePassively, true}.read(f, f.a))
+	})
+}
