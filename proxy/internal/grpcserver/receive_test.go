@@ -24,6 +24,7 @@ import (
 	"skylark/config"
 	"skylark/internal/budget"
 	"skylark/internal/clock"
+	"skylark/internal/rate"
 	"skylark/internal/shared/backend"
 )
 
@@ -32,6 +33,7 @@ type standIn struct {
 	has, hangs, silent, refuses, unreadable bool
 	from                                    time.Duration // when its messages arrive
 	boasts                                  bool          // it reports messages that no pop finds
+	limited                                 bool          // it has messages, but no pop gets its turn at max.receive.rate
 	ahead                                   time.Duration // its clock
 }
 
@@ -135,7 +137,7 @@ func (r *receiveRig) reach(ctx context.Context, broker string) standIn {
 
 func (r *receiveRig) HasMessages(ctx context.Context, _ *backend.Call, name string, _ *codec.PopMessageRequestHeader) bool {
 	b := r.reach(ctx, name)
-	return b.boasts || b.has && time.Since(r.began) >= b.from
+	return b.boasts || b.limited || b.has && time.Since(r.began) >= b.from
 }
 
 func (r *receiveRig) Pop(ctx context.Context, _ *backend.Call, broker string, h *codec.PopMessageRequestHeader, _ []byte) (
@@ -146,6 +148,9 @@ func (r *receiveRig) Pop(ctx context.Context, _ *backend.Call, broker string, h 
 	}
 	left := time.Until(time.UnixMilli(h.BornTime+h.PollTime)) - b.ahead
 	wait, due := min(max(left, 0), millis(h.PollTime)), b.from-time.Since(r.began)
+	if b.limited && h.PollTime == 0 {
+		wait = millis(rate.ShortWaitMillis)
+	}
 	if !b.has || due > wait || left < -500*time.Millisecond {
 		clock.Sleep(clock.System, wait, nil, ctx.Done())
 		return p, nil
@@ -199,6 +204,38 @@ func TestSimpleConsumerWaitsAtNoIdleBroker(t *testing.T) {
 	f("idle with a clock ahead", brokers{"a": {ahead: 5000 * ms}, "b": idle}, nothing, 15000*ms, 5)
 	f("push consumer", brokers{"a": idle, "b": full}, nothing, 20000*ms, 1, func(r *receiveRig) { r.request.AutoRenew = true })
 	f("attempt id", brokers{"a": idle, "b": full}, nothing, 20000*ms, 1, func(r *receiveRig) { r.request.AttemptId = new("1") })
+}
+
+// Even a pop without a poll time waits for its turn at a rate limit.
+func TestRateLimitsMakeNoReceiveMissItsDeadline(t *testing.T) {
+	const ms = time.Millisecond
+	for brokers := 2; brokers <= 6; brokers++ {
+		all := map[string]standIn{}
+		for i := range brokers {
+			all[string(rune('a'+i))] = standIn{limited: true}
+		}
+		for limit := 5100 * ms; limit < 12*time.Second; limit += 300 * ms {
+			for _, asked := range []*durationpb.Duration{nil, durationpb.New(time.Minute)} { // Go's SDK sends none
+				runReceive(t, all, func(r *receiveRig) {
+					ctx, cancel := context.WithTimeout(r.t.Context(), limit)
+					defer cancel()
+					r.request.LongPollingTimeout = asked
+					require.Equal(r.t, "MESSAGE_NOT_FOUND", r.receive(ctx))
+					require.Less(r.t, time.Since(r.began), limit, "%d brokers", brokers)
+				})
+			}
+		}
+	}
+}
+
+// The backend sends a pop whose context has ended, and closes its connection. What the broker takes for it stays invisible.
+func TestEndedReceiveBeginsNoPop(t *testing.T) {
+	runReceive(t, map[string]standIn{"a": {has: true, from: time.Millisecond}, "b": {hangs: true}}, func(r *receiveRig) {
+		ctx, cancel := context.WithCancel(r.t.Context())
+		time.AfterFunc(scoutTimeout/2, cancel)
+		r.receive(ctx)
+		require.Equal(r.t, 2, r.requests, "one pop and one question")
+	})
 }
 
 func TestBacklogOfTheFirstBrokerStarvesNoLiteTopic(t *testing.T) {

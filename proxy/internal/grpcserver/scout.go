@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"skylark/codec"
+	"skylark/internal/rate"
 	"skylark/internal/shared/backend"
 )
 
@@ -49,6 +50,9 @@ func (s *Server) popAnywhere(ctx context.Context, c *call, r *receiver) (popped 
 	own, header, end := r.broker, r.header, time.Now().Add(millis(r.header.PollTime))
 	var ownErr error // the consumer learns of another broker's error when it asks that one
 	ends := func(broker string, wait time.Duration) bool {
+		if ctx.Err() != nil { // the backend would send the pop, and then drop its response
+			return true
+		}
 		r.broker, r.header = broker, header // a pop may change the header
 		if r.header.PollTime, r.header.BornTime = wait.Milliseconds(), time.Now().UnixMilli(); wait == 0 {
 			r.header.BornTime = end.UnixMilli() // brokers refuse a pop that is 500 ms late by their clock
@@ -68,7 +72,7 @@ func (s *Server) popAnywhere(ctx context.Context, c *call, r *receiver) (popped 
 	others := slices.DeleteFunc(live, func(name string) bool { return name == own })
 	for cutShort := false; ; {
 		for broker := range s.stocked(ctx, c.Call, others, header) {
-			if ends(broker, 0) {
+			if s.hasTimeForPop(ctx) && ends(broker, 0) {
 				return popped, err
 			}
 		}
@@ -76,7 +80,10 @@ func (s *Server) popAnywhere(ctx context.Context, c *call, r *receiver) (popped 
 			return popped, ownErr
 		}
 		began := time.Now()
-		if left := end.Sub(began); left < 2*scoutInterval || cutShort {
+		switch left := end.Sub(began); {
+		case left < time.Millisecond && !s.hasTimeForPop(ctx):
+			return backend.Popped{}, nil
+		case left < 2*scoutInterval, cutShort:
 			ends(own, max(left, 0))
 			return popped, err
 		}
@@ -85,6 +92,12 @@ func (s *Server) popAnywhere(ctx context.Context, c *call, r *receiver) (popped 
 		}
 		cutShort = time.Since(began) < scoutInterval/2 // by a broker whose clock is ahead, say; more would be a busy loop
 	}
+}
+
+// hasTimeForPop reports whether a pop without a wait ends before the client's deadline, even if a rate limit holds it up.
+func (s *Server) hasTimeForPop(ctx context.Context) bool {
+	deadline, ok := ctx.Deadline()
+	return !ok || time.Until(deadline) >= millis(rate.ShortWaitMillis+s.cfg.LongPollingReserveTimeInMillis)
 }
 
 // stocked asks brokers at once, and yields each that has messages for a pop as soon as it has answered.
