@@ -12,6 +12,7 @@
 //
 // TestInterop runs those. The gRPC SDKs, rocketmq-client-java 5.2.2 and rocketmq-clients/golang/v5, run against Skylark's
 // proxy in local and in cluster mode: in TestGRPC on open ports, in TestSecureGRPC with access control and enforced TLS.
+// TestBacklogAtOneOfTwoBrokers gives their simple consumers a topic on two brokers.
 // TestJavaProxy puts Apache's proxy between Java's SDK and Skylark's broker.
 //
 // Everything is under the build tag interop, since it needs java (17 or newer), mvn and the package

@@ -71,6 +71,7 @@ public final class GrpcMain {
         Harness.add("dead", 150, GrpcMain::dead);
         Harness.add("fifo", 120, GrpcMain::fifo);
         if (System.getenv("ORDER_BY_KEY") != null) Harness.add("keyed", 150, GrpcMain::keyed);
+        if (System.getenv("TWO_BROKERS") != null) Harness.add("backlog", 120, GrpcMain::backlog);
         if (System.getenv("CHANGE_WITH") != null) {
             Harness.add("change-all", 300, GrpcMain::routineChanges);
             Harness.add("change-visitor", 300, GrpcMain::visitor);
@@ -132,6 +133,20 @@ public final class GrpcMain {
         nothing(c, 16);
         check(new TreeSet<>(got).size() == 40, got.size() + " deliveries");
         return "40 once";
+    }
+
+    /** Takes 8 messages that wait at one of two brokers, and uses their receipts. */
+    private static String backlog(Scenario s) throws Throwable {
+        SimpleConsumer c = s.simple(FilterExpression.SUB_ALL);
+        long began = System.currentTimeMillis();
+        for (int i = 0; i < 8; i++) {
+            List<MessageView> got = c.receive(1, LONG);
+            check(got.size() == 1, "receive " + i + " gave " + got);
+            check(text(got.get(0)).equals("" + i), text(got.get(0)) + " comes as number " + i);
+            c.changeInvisibleDuration(got.get(0), Duration.ofHours(1));
+            c.ack(got.get(0));
+        }
+        return "8 in " + (System.currentTimeMillis() - began) + " ms";
     }
 
     /** One message succeeds at its second attempt, and its id is returned. Another is given up. */
