@@ -15,8 +15,8 @@ import (
 // A simple consumer sends each receive to one broker, and would wait there while the others have messages. The SDKs
 // acknowledge at the proxy's address with the receipt, which names the broker, so any broker can serve the receive.
 //
-// Only one pop runs at a time, and none is given up, because the messages in its response would stay invisible. The other
-// brokers are therefore asked a question that takes nothing, and a long poll is made of several short ones.
+// Only one pop runs at a time, and none is given up for another, because the messages in its response would stay invisible.
+// The other brokers are therefore asked a question that takes nothing, and a long poll is made of several short ones.
 
 const (
 	// scoutInterval is how long a receive waits at its own broker before it asks the others again.
