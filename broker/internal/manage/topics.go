@@ -23,16 +23,19 @@ func (svc *Service) UpdateTopic(c body.TopicConfig, attributes string) (err erro
 
 // updateTopics warns of the messages that a smaller readQueueNums hides. They stay, and return with their queues.
 func (svc *Service) updateTopics(list ...body.TopicConfig) error {
+	began, readable := svc.o.Clock.Millis(), map[string]int32{}
 	for _, c := range list {
 		if old := svc.o.Topics.Get(c.TopicName); old != nil && svc.o.Statics.Get(old.Name) == nil {
-			// A queue may take sends before it becomes readable.
-			svc.o.NewQueues.Adding(old.Name, newqueues.Range(old.Config.ReadQueueNums, max(c.ReadQueueNums, c.WriteQueueNums)))
+			readable[old.Name] = old.Config.ReadQueueNums
 		}
 	}
 	if err := svc.o.Horizons.UpdateTopics(list, func() error { return svc.o.Topics.Update(list...) }); err != nil {
 		return err
 	}
 	for _, c := range list {
+		if before, ok := readable[c.TopicName]; ok { // a queue may take sends before it becomes readable
+			svc.o.NewQueues.Added(c.TopicName, newqueues.Range(before, max(c.ReadQueueNums, c.WriteQueueNums)), began)
+		}
 		for _, id := range svc.o.Store.Queues(c.TopicName) {
 			if id >= c.ReadQueueNums {
 				svc.warnOfHidden(c.TopicName, id)
@@ -97,7 +100,7 @@ func (svc *Service) UpdateStaticTopic(c body.TopicConfig, d *body.TopicQueueMapp
 
 // storeStaticTopic stores the mapping first, because the topic's registration carries it.
 func (svc *Service) storeStaticTopic(c *body.TopicConfig, d *body.TopicQueueMappingDetail, force bool) error {
-	old, version := svc.o.Statics.Get(d.Topic), svc.o.Topics.DataVersion()
+	old, version, began := svc.o.Statics.Get(d.Topic), svc.o.Topics.DataVersion(), svc.o.Clock.Millis()
 	if err := svc.o.Statics.Update(d, force); err != nil {
 		return err
 	}
@@ -107,11 +110,12 @@ func (svc *Service) storeStaticTopic(c *body.TopicConfig, d *body.TopicQueueMapp
 	}
 	if fresh {
 		svc.o.NewStatic(d.Topic)
-	} else if old != nil {
-		svc.o.NewQueues.Adding(d.Topic, newqueues.Range(old.TotalQueues, d.TotalQueues))
 	}
 	if err := svc.o.Topics.UpdateStatic(*c); err != nil {
 		return errors.Join(err, svc.o.Statics.Set(d.Topic, old))
+	}
+	if old != nil {
+		svc.o.NewQueues.Added(d.Topic, newqueues.Range(old.TotalQueues, d.TotalQueues), began)
 	}
 	if svc.o.Topics.DataVersion() != version {
 		return nil

@@ -198,20 +198,23 @@ func (svc *Service) firstStoreTime(name string) int64 {
 	return first
 }
 
-// Adding is called before a topic gets more queues on this broker. Groups that commit need nothing, since they have offsets
-// here. It may wait for the disk.
-func (svc *Service) Adding(name string, ids []int32) {
+// Added is told that a topic has got more queues on this broker since a time in ms. Groups that commit need nothing, because
+// they have offsets here. It may wait for the disk.
+func (svc *Service) Added(name string, ids []int32, since int64) {
 	if len(ids) > 0 {
-		svc.owe(svc.o.Roster.List(name), ids, svc.o.Clock.Millis())
+		svc.owe(svc.o.Roster.List(name), ids, since)
 	}
 }
 
 // owe records that the broadcasting consumers among some readers have got nothing from some queues since a time in ms.
 func (svc *Service) owe(readers []insight.Reader, ids []int32, since int64) {
+	if readers = slices.DeleteFunc(readers, func(r insight.Reader) bool { return r.Client == "" }); len(readers) == 0 {
+		return
+	}
 	svc.o.Stale.AddIdle(since, func(yield func(stale.Reader) bool) {
 		for _, id := range ids {
 			for _, r := range readers {
-				if r.Client != "" && !yield(stale.Reader{Group: r.Group, ClientID: r.Client, Topic: r.Topic, QueueID: id}) {
+				if !yield(stale.Reader{Group: r.Group, ClientID: r.Client, Topic: r.Topic, QueueID: id}) {
 					return
 				}
 			}
