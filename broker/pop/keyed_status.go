@@ -12,10 +12,10 @@ type KeyOrder struct {
 	// Next is the offset up to which the queue was read. Before it, Open messages are with consumers, and Held ones wait.
 	Next       codec.QueueOffset
 	Open, Held int64
-	// Free counts the held messages that wait only for a consumer, except those with the key of the first held one.
-	Free int64
 	// FirstHeld is the first of those from the offset that was asked for, or -1.
 	FirstHeld codec.QueueOffset
+	// Free counts the held messages that wait only for a consumer, except those with the key of the first held one.
+	Free int64
 	// Full means that the queue is not read any further, because it holds too many messages.
 	Full bool
 }

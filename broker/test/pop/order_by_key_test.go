@@ -116,6 +116,25 @@ func TestBacklogOfManyKeysIsReadAheadForOneKeyInAResponse(t *testing.T) {
 	}
 }
 
+func TestNarrowerFilterGetsThroughWhatWasReadAhead(t *testing.T) {
+	withOrderByKey(t, "", func(t *testing.T, b *Instance) {
+		for i := range 2000 {
+			b.SendKeyed(fmt.Sprintf("k%d:unwanted", i%500))
+		}
+		b.MustSend("T", 0, codec.PropShardingKey+"\x01k499\x02TAGS\x01A", "wanted")
+		for range 70 {
+			ackEach(b, b.PopOneKey(32))
+		}
+		require.Greater(t, firstQueue(b).ByKey.Held, int64(1000))
+		began := time.Now()
+		got, _ := PopAnswer(t, b.Do(PopRequest("T", -1, 32, time.Hour, 20*time.Second, func(h *codec.PopMessageRequestHeader) {
+			h.Order, h.OneKey, h.ExpType, h.Exp = true, new(true), "TAG", "A"
+		})))
+		require.Equal(t, []string{"wanted"}, PopTexts(got))
+		require.Less(t, time.Since(began), time.Second)
+	})
+}
+
 func TestOrderScopeChangesOnALiveGroup(t *testing.T) {
 	withOrderByKey(t, "", func(t *testing.T, b *Instance) {
 		b.SetOrderScope("queue")

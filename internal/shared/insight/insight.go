@@ -118,12 +118,12 @@ func (q *Queue) Ready() int64 {
 // KeyOrder describes the messages of a queue that wait for their keys.
 type KeyOrder struct {
 	Held int64 `json:"held"`
-	// Free counts those that wait only for a consumer, except those with the key of the oldest.
-	Free int64 `json:"free,omitempty"`
 	// FirstHeld is the first of them from GroupHeader.From on, or -1.
 	FirstHeld codec.QueueOffset `json:"firstHeld"`
 	// FirstKey is the key of that message, if it could be read. It is only in the response to SKYLARK_INSPECT_GROUP.
 	FirstKey *string `json:"firstKey,omitempty"`
+	// Free counts the held messages that wait only for a consumer, except those with the key of the oldest.
+	Free int64 `json:"free,omitempty"`
 	// Full means that the queue waits, because it may hold no more.
 	Full bool `json:"full,omitempty"`
 	// Blocked has the oldest keys, and is only in the response to SKYLARK_INSPECT_GROUP.

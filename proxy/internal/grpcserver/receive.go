@@ -216,7 +216,7 @@ func (s *Server) pollMillis(c *call, asked *durationpb.Duration) (int64, error) 
 	return max(min(wait, left-s.cfg.LongPollingReserveTimeInMillis), 0), nil
 }
 
-// deliver sends the whole response. If the client cannot get them, they become visible again soon.
+// deliver sends the whole response. If the client cannot get the messages, they become visible again soon.
 func (s *Server) deliver(c *call, r *receiver, popped *backend.Popped) error {
 	list := outgoingLists.Get().(*[maxReceived]outgoing)
 	messages, err := appendPopped(list[:0], popped, r.broker, r.header.Topic)
