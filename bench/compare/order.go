@@ -66,7 +66,9 @@ func (s *settings) measureOrder(ctx context.Context) error {
 		add(", order by key", "by_key", "key")
 		add(", order by key, one key blocked", "blocked", "key")
 		add(", order by key, one key in each response", "push", "key")
+		add(", order by key, one message in each response", "single", "key")
 		add(", no order", "plain", "")
+		add(", no order, one message in each response", "plain_single", "")
 		count += s.orderBacklog() + roundMessages
 	}
 	add(", order by queue", "by_queue", "queue")
@@ -136,7 +138,7 @@ func (g *orderedGroup) prepare(ctx context.Context, backlog int64) error {
 	if g.scope == "key" {
 		config.Attributes = map[string]string{"+order.scope": "key"}
 	}
-	if g.scope != "key" || g.name == "push" {
+	if g.scope != "key" || g.name == "push" || g.name == "single" {
 		backlog = roundMessages / 2
 	}
 	err := g.client.CreateGroup(ctx, g.target.Addr, config)
@@ -193,8 +195,11 @@ func (g *orderedGroup) receive(ctx context.Context, most int32) (receipts []pop.
 	asked := codec.PopMessageRequestHeader{ConsumerGroup: g.name, Topic: orderTopic,
 		QueueID: -1, MaxMsgNums: most, InvisibleTime: time.Hour.Milliseconds(), PollTime: 1000,
 		BornTime: time.Now().UnixMilli(), Order: g.scope != "", InitMode: codec.ConsumeInitModeMin}
-	if g.name == "push" { // as a proxy asks for a gRPC push consumer
-		asked.OneKey = new(true)
+	switch g.name {
+	case "push", "single": // as a proxy asks for a gRPC push consumer of Java, or of Go
+		asked.OneKey, asked.OnePerKey = new(true), new(g.name == "single")
+	case "plain_single":
+		asked.MaxMsgNums = 1
 	}
 	resp, err := g.client.Do(ctx, g.target.Addr, ops.Request(codec.ReqPopMessage, &asked))
 	var h codec.PopMessageResponseHeader
