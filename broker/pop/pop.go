@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"skylark/codec"
+	"skylark/internal/shared/queuestart"
 	"skylark/store"
 )
 
@@ -358,13 +359,13 @@ func (s *Service) position(q *queue, req *Request, set *Settings) codec.QueueOff
 // initial is where a group begins that has no offset (Java getInitOffset): a group that begins at the end gets the last
 // message too, and all of a queue that is young or newer than the group.
 func (s *Service) initial(q *queue, req *Request, set *Settings) codec.QueueOffset {
-	lo := s.o.Store.MinOffset(q.topic, q.queueID)
+	lo := max(s.o.Store.MinOffset(q.topic, q.queueID), 0)
 	if !req.FromMax || codec.IsRetryTopic(q.topic) {
-		return max(lo, 0)
+		return lo
 	}
 	end := s.o.Store.MaxOffset(q.topic, q.queueID)
 	joined := s.o.Offsets.Joined(q.group, q.topic, s.o.Store.MaxPhyOffset())
-	if first := s.o.Store.QueueEntries(q.topic, q.queueID, lo, 1); len(first) > 0 && first[0].PhyOffset >= joined {
+	if logStart, _ := s.logBounds(); queuestart.IsNew(s.o.Store.QueueEntries(q.topic, q.queueID, lo, 1), joined, logStart) {
 		return lo
 	}
 	if set.InitByMemory && lo <= 0 && s.o.Store.CheckInMemory(q.topic, q.queueID, 0) {

@@ -8,6 +8,7 @@ import (
 	"skylark/broker/internal/resets"
 	"skylark/broker/pop"
 	"skylark/codec"
+	"skylark/internal/shared/queuestart"
 )
 
 // ErrOffsetReset means that a commit was ignored because an operator has reset the offset. Clients treat it as success.
@@ -148,6 +149,5 @@ func (svc *Service) newQueue(groupName, topicName string, queueID int32) (first 
 		return 0, true
 	}
 	first = svc.o.Store.MinOffset(topicName, queueID)
-	e := svc.o.Store.QueueEntries(topicName, queueID, first, 1)
-	return first, len(e) > 0 && e[0].PhyOffset >= joined
+	return first, queuestart.IsNew(svc.o.Store.QueueEntries(topicName, queueID, first, 1), joined, svc.o.Store.MinPhyOffset())
 }

@@ -12,7 +12,7 @@
 //
 // Most seeds use haAckRule=majority, the others allAckInSyncStateSet. Each draws its own mix of SYNC_FLUSH, access control,
 // rate limits, the PROXY protocol, duplicate suppression, a tier, compaction, reserve.time, a limit of the log, key-value
-// queues, retirement and broadcasting. In most, the log rolls and expires after each episode.
+// queues, retirement, broadcasting and added queues. In most, the log rolls and expires after each episode.
 // Each has a few episodes, in which clients work while
 //   - links are delayed, cut or reset, in one direction or both, on all ports or on one;
 //   - brokers and controllers are paused, stopped, killed, isolated or wiped, or lose their power;
@@ -37,6 +37,7 @@
 //     In either scope, a pop that asks for one message of each key gets no second one.
 //   - Each member of a broadcasting group, which acts as Java's push consumer does, gets every message since its start.
 //     If the master knew it during a reset, it gets those from the new offset again, even if answers are lost.
+//   - Pulling, popping and broadcasting consumers that are stopped while their topic gets more queues miss nothing.
 //   - Offsets, resets, topics, groups, request modes, users and policies have their last value, and nothing
 //     that was deleted or purged comes back. A one-way commit counts as acknowledged after 100 ms on healthy
 //     links.

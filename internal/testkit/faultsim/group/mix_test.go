@@ -23,6 +23,7 @@ type mix struct {
 	retirement bool
 	orderByKey bool // a group orders by key, changes its scope and is reset
 	broadcast  bool // a group broadcasts and is reset
+	growth     bool // a topic gets more queues while its consumers are stopped
 }
 
 // drawMix decides each feature on its own, so that all combinations occur.
@@ -46,5 +47,5 @@ func drawMix(seed uint64) (m mix, settings string, controllers int) {
 		controllers = 1
 	}
 	return mix{limited: chance(20), compaction: chance(70), reserve: chance(70), byteLimit: chance(40),
-		retirement: chance(30), orderByKey: chance(60), broadcast: chance(60)}, settings, controllers
+		retirement: chance(30), orderByKey: chance(60), broadcast: chance(60), growth: chance(50)}, settings, controllers
 }

@@ -27,6 +27,7 @@ type world struct {
 	orderly       *orderlyConsumer
 	keyed         *keyedConsumer
 	audience      *audience
+	grower        *grower
 	locker        *locker
 	administrator *administrator
 	workloads     []workload
@@ -108,6 +109,10 @@ func (w *world) setUp() {
 	for _, group := range []string{consumers, pullGroup, orderlyPops.group, onewayGroup, commitGroup + "0",
 		commitGroup + "1", resetGroup + "0", resetGroup + "1", probePops.group} {
 		w.must(master, putGroup(group, 16))
+	}
+	if w.growth {
+		w.grower = newGrower(w.rig, master)
+		w.workloads = append(w.workloads, workload{w.grower.session, w.grower.step})
 	}
 	if w.has(guarded) {
 		w.must(master, putUser(codec.ReqAuthCreateUser, policyUser, "hush-reader"))
@@ -191,6 +196,9 @@ func (w *world) finish() {
 	master := w.awaitSync()
 	if w.drain(master); w.orderByKey {
 		w.keyed.finish(master)
+	}
+	if w.growth {
+		w.grower.finish(master)
 	}
 	w.expectIdle(master, 11*time.Second, w.producer.serveChecks)
 	w.drain(master) // nothing that was acknowledged has come again meanwhile
