@@ -207,6 +207,9 @@ func (b *Broker) buildServices(h inside.Hooks, crashed bool) error {
 		Locks: b.locks, Replies: replies, Statics: b.statics, Clients: b.clients, Delivery: b.delivery, Lite: b.lite,
 		Limiter: &admit.Rates{Clock: b.o.Clock, Store: b.store}, Writable: b.writable, RecallElsewhere: b.recallElsewhere,
 	})
+	b.newQueues = newqueues.New(newqueues.Options{Config: b.o.Config, Clock: b.o.Clock, Log: b.log, Self: b.self,
+		Tasks: b.tasks, Store: b.store, Topics: b.topics, Statics: b.statics, Offsets: b.offsets, Registrar: b.registrar,
+		Groups: b.groups, Writable: b.mirrors.Writable, Roster: b.roster, Stale: b.stale})
 	b.passedOver = &passedover.Tracker{Store: b.store, Consumers: b.clients.Consumers(), Clock: b.o.Clock, Log: b.log}
 	b.passedOver.Load(b.o.FS, path.Join(b.o.Config.Store().StorePathRootDir, "config"))
 	b.receive = receive.New(receive.Options{
@@ -214,8 +217,8 @@ func (b *Broker) buildServices(h inside.Hooks, crashed bool) error {
 		InFlight: b.inFlight, Readers: b.readers, Store: b.store, Stats: b.stats, Topics: b.topics, Groups: b.groups,
 		Offsets: b.offsets, Consumers: b.clients.Consumers(), Subscriptions: b.subscriptions, Clients: b.clients,
 		Delivery: b.delivery, Retries: b.retries, Escape: b.escape, Lite: b.lite, Durable: b.durable, PassedOver: b.passedOver,
-		Moved:       func() bool { return b.admit.Enter(codec.ReqPopMessage) != nil },
-		Crashed:     b.state.origin.Crashed,
+		Moved:   func() bool { return b.admit.Enter(codec.ReqPopMessage) != nil },
+		Crashed: b.state.origin.Crashed, OwedFrom: b.newQueues.OwedFrom,
 		HasReplicas: func() bool { return b.state.Logging() }})
 	if err := b.buildCluster(h, crashed); err != nil {
 		return err
@@ -234,7 +237,7 @@ func (b *Broker) buildServices(h inside.Hooks, crashed bool) error {
 		Filters: b.filters, Modes: b.modes, Consumers: b.clients.Consumers(), Subscriptions: b.subscriptions, Stale: b.stale,
 		Cold: b.cold, Clients: b.clients, Delivery: b.delivery, Retries: b.retries, Route: b.registrar.Route,
 		Cluster: b.cluster, Statics: b.statics, StaticQueues: b.staticQueues, PassedOver: b.passedOver, Pop: b.receive.Engine(),
-		Resets: b.resets, Roster: b.roster,
+		Resets: b.resets, Roster: b.roster, OwedFrom: b.newQueues.OwedFrom,
 		Refers: b.mirrors.Refers, HasReplicas: func() bool { return b.state.Logging() || b.cluster.ExpectsReplica() },
 	})
 	b.retention = retention.New(retention.Options{
@@ -248,9 +251,6 @@ func (b *Broker) buildServices(h inside.Hooks, crashed bool) error {
 }
 
 func (b *Broker) buildManage() {
-	b.newQueues = newqueues.New(newqueues.Options{Config: b.o.Config, Clock: b.o.Clock, Log: b.log, Self: b.self,
-		Tasks: b.tasks, Store: b.store, Topics: b.topics, Statics: b.statics, Offsets: b.offsets, Registrar: b.registrar,
-		Groups: b.groups, Writable: b.mirrors.Writable, Roster: b.roster, Stale: b.stale})
 	b.manage = manage.New(manage.Options{
 		Config: b.o.Config, FS: b.o.FS, Clock: b.o.Clock, Log: b.log, Self: b.self, Durable: b.durable, Store: b.store,
 		Stats: b.stats, Topics: b.topics, Statics: b.statics, Groups: b.groups, Offsets: b.offsets, Filters: b.filters,
@@ -278,8 +278,8 @@ func (b *Broker) buildCluster(h inside.Hooks, crashed bool) (err error) {
 			Roster: b.roster},
 		Services: cluster.Services{Delivery: b.delivery, Produce: b.produce, Receive: b.receive, Escape: b.escape,
 			RestartConsumers: b.clients.RestartConsumers, DescribeMember: b.clients.DescribeMember, Horizons: b.horizons,
-			ExpectFilters: b.passedOver.ExpectFilters,
-			Mirrors:       b.mirrors, Durable: b.durable, QueuedSends: func() int { return b.remoting.QueuedSends() },
+			Elected: func() { b.passedOver.ExpectFilters(); b.newQueues.Returned(b.o.Clock.Millis()) },
+			Mirrors: b.mirrors, Durable: b.durable, QueuedSends: func() int { return b.remoting.QueuedSends() },
 			WakePolls:        b.wakePolls,
 			InheritDeletions: func() func() error { return b.manage.InheritDeletions() },
 			FollowDeletions:  func(d map[string]store.PhyOffset) (bool, error) { return b.manage.FollowDeletions(d) }},
@@ -297,6 +297,7 @@ func (b *Broker) buildPeers(h inside.Hooks) {
 		Statics: b.statics, LookupHost: h.LookupHost, Credentials: b.access.Credentials(),
 		InheritedName: b.defaults.NameIsInherited(), NameTaken: b.takeHostName,
 		Refers:      func() referral.Stage { return b.mirrors.Stage() },
+		Listed:      func(since int64) { b.newQueues.Returned(since) },
 		MasterFound: func(addr, haAddr string) { b.cluster.MasterFound(addr, haAddr) },
 		Handler:     func(c *client.Conn, req *codec.Command) *codec.Command { return b.cluster.ServeMaster(c, req) },
 	})

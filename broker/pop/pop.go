@@ -371,6 +371,11 @@ func (s *Service) initial(q *queue, req *Request, set *Settings) codec.QueueOffs
 	if set.InitByMemory && lo <= 0 && s.o.Store.CheckInMemory(q.topic, q.queueID, 0) {
 		return 0
 	}
+	if s.o.OwedFrom != nil {
+		if at, ok := s.o.OwedFrom(q.group, q.topic, q.queueID); ok && at < end {
+			return at
+		}
+	}
 	return max(end-1, 0)
 }
 

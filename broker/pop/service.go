@@ -126,6 +126,8 @@ type Options struct {
 	Count func(e stats.Event, group, topic string)
 	// Filtered is told that a pop has moved a group over [from, to) with a filter. It may be nil.
 	Filtered func(q GroupQueue, filter store.MessageFilter, from, to codec.QueueOffset)
+	// OwedFrom returns where a group that has begun on other brokers starts a queue in place of its end. It may be nil.
+	OwedFrom func(group, topic string, queueID int32) (codec.QueueOffset, bool)
 	// Freed is told that a group may pop an ordered queue again. It may be nil.
 	Freed func(topic, group string)
 }

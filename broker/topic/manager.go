@@ -336,11 +336,19 @@ func (m *Manager) Update(list ...body.TopicConfig) error { return m.update(1, li
 // UpdateStatic is Update for a static topic, of which a broker may have no queue.
 func (m *Manager) UpdateStatic(c body.TopicConfig) error { return m.update(0, c) }
 
+// Check returns the error with which Update would refuse invalid topics.
+func (m *Manager) Check(list ...body.TopicConfig) error { return m.checkAll(1, list) }
+
+func (m *Manager) checkAll(minQueues int32, list []body.TopicConfig) (err error) {
+	for i := 0; i < len(list) && err == nil; i++ {
+		err = m.check(&list[i], minQueues)
+	}
+	return err
+}
+
 func (m *Manager) update(minQueues int32, list ...body.TopicConfig) error {
-	for i := range list {
-		if err := m.check(&list[i], minQueues); err != nil {
-			return err
-		}
+	if err := m.checkAll(minQueues, list); err != nil {
+		return err
 	}
 	m.mu.Lock()
 	var differ []body.TopicConfig

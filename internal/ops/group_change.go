@@ -147,7 +147,10 @@ func (s *Session) DeleteGroup(ctx context.Context, a *DeleteGroupArgs) (*Plan, e
 	if insight.IsOwnGroup(a.Group) {
 		return nil, Invalidf("group %q belongs to the broker", a.Group)
 	}
-	views, err := s.inspectAll(ctx, s.Masters, a.Group)
+	if _, err := s.inspectAll(ctx, s.Masters, a.Group); err != nil {
+		return nil, err
+	}
+	masters, err := s.Masters(ctx) // one that lacks the group may still expect it
 	if err != nil {
 		return nil, err
 	}
@@ -157,8 +160,8 @@ func (s *Session) DeleteGroup(ctx context.Context, a *DeleteGroupArgs) (*Plan, e
 	}
 	h := &codec.DeleteSubscriptionGroupRequestHeader{GroupName: a.Group, CleanOffset: !a.KeepOffsets}
 	h.RemoveOffset = &h.CleanOffset
-	for _, r := range views {
-		p.addRequest(s, r.Broker, action, Request(codec.ReqDeleteSubscriptionGroup, h))
+	for _, b := range masters {
+		p.addRequest(s, b, action, Request(codec.ReqDeleteSubscriptionGroup, h))
 	}
 	if !a.KeepRetries {
 		err = s.planRetryDeletion(ctx, p, a.Group)

@@ -128,8 +128,8 @@ type Services struct {
 	Horizons *horizon.Service
 	// QueuedSends is the number of sends in the request pool.
 	QueuedSends func() int
-	// ExpectFilters is called when this broker has been elected, before it serves. It does not wait.
-	ExpectFilters func()
+	// Elected is called when this broker has been elected, before it serves. It does not wait.
+	Elected func()
 	// RestartConsumers is called when this broker has been elected. It does not wait.
 	RestartConsumers func(route func(topic string) (*body.TopicRouteData, error))
 	// WakePolls has the parked pulls and notifications answered. It does not wait.

@@ -7,10 +7,8 @@ import (
 
 	"skylark/broker/internal/tasks"
 	"skylark/codec"
-	"skylark/codec/body"
 	"skylark/ha"
 	"skylark/internal/shared/tablesync"
-	"skylark/internal/tablelog"
 	"skylark/store/timer"
 )
 
@@ -105,18 +103,11 @@ func (node *Node) recoverProgress(ctx context.Context, addr string) error {
 		}
 		return answer.Body, nil
 	}
-	var offsets tablelog.Mirror[tablelog.Offsets]
-	answer, paged, err := tablesync.Fetch(ctx, node.o.Registrar.Client(), addr, codec.ReqGetAllConsumerOffset, &offsets)
+	w, err := tablesync.FetchOffsets(ctx, node.o.Registrar.Client(), addr)
 	if err != nil {
 		return err
 	}
-	var w body.ConsumerOffsetSerializeWrapper
-	if paged {
-		w = *tablelog.WrapOffsets(offsets.Table(), false)
-	} else if err := body.Decode(answer.Body, &w); err != nil {
-		return err
-	}
-	if n := node.o.Tables.Offsets.TakeBack(&w); n > 0 {
+	if n := node.o.Tables.Offsets.TakeBack(w); n > 0 {
 		node.o.Log.Warn("consumer offsets taken back from a slave", "remote", addr, "queues", n)
 	}
 	data, err := get(codec.ReqGetAllDelayOffset)

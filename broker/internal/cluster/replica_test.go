@@ -105,7 +105,7 @@ func newReplica(t *testing.T, e *servicetest.Env, other peer) replica {
 			Roster: e.Roster},
 		Services: Services{Delivery: watched, Mirrors: watched, Receive: pops, Horizons: horizons, WakePolls: func() {},
 			Produce:          produce.New(produce.Options{Config: e.Config}),
-			ExpectFilters:    func() {},
+			Elected:          func() {},
 			RestartConsumers: func(func(string) (*body.TopicRouteData, error)) {},
 			InheritDeletions: func() func() error { return func() error { return nil } }}})
 	require.NoError(t, err)

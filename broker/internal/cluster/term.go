@@ -137,7 +137,7 @@ func (t *term) open() error {
 	if node.o.Store.MaxPhyOffset() > 0 && len(node.controlled.ha.EpochEntries()) > 1 {
 		node.electedAt.Store(node.o.Clock.Millis())
 	}
-	node.o.Services.ExpectFilters()
+	node.o.Services.Elected()
 	t.serving.Store(true)
 	node.publishRole(codec.MasterID, config.SyncMaster)
 	node.o.Services.RestartConsumers(node.o.Registrar.Route)

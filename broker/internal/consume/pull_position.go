@@ -6,6 +6,7 @@ import (
 
 	"skylark/broker/internal/clients"
 	"skylark/broker/internal/stale"
+	"skylark/broker/pop"
 	"skylark/codec"
 	"skylark/store"
 )
@@ -36,19 +37,32 @@ func (svc *Service) NoteEnd(from clients.Peer, topic string, id int32, end codec
 	svc.lastEnds.Note(from, topic, id, end, svc.o.Clock.Millis())
 }
 
-// commitStart stores the end at which a clustering group begins a queue, for the member that takes the queue next.
-func (q *Pull) commitStart() {
-	starts, offsets, h := q.starts(), q.svc.o.Offsets, &q.Header
-	if id, at := q.position(); starts == nil || !starts.BeginsGroup(q.group.Name, q.topic.Name, id, at) {
-		return
+// commitStart stores the end at which a clustering group begins a queue, for the member that takes the queue next. A group
+// that is owed earlier messages is reset to them, which reaches its consumer even if an answer is lost. commitStart returns
+// false if it would have to wait.
+func (q *Pull) commitStart() bool {
+	starts, o, h, group, topic := q.starts(), &q.svc.o, &q.Header, q.group.Name, q.topic.Name
+	id, at := q.position()
+	if starts == nil || !starts.BeginsGroup(group, topic, id, at) || !q.longPoll || q.Mirror || h.Physical {
+		return true // only a running consumer counts
 	}
-	if !q.longPoll || q.Mirror || h.Physical {
-		return // it is no running consumer
+	if _, ok := o.Offsets.Query(group, topic, h.QueueID); ok || o.Self.IsSlave() ||
+		h.QueueOffset > o.Store.MaxOffset(topic, h.QueueID) {
+		return true
 	}
-	if _, ok := offsets.Query(q.group.Name, q.topic.Name, h.QueueID); !ok && !q.svc.o.Self.IsSlave() &&
-		h.QueueOffset <= q.svc.o.Store.MaxOffset(q.topic.Name, h.QueueID) {
-		q.storeOffset(h.QueueOffset)
+	if !q.MayWait && o.Stale.AwaitedSince(stale.Subscriber{Group: group, Topic: topic}) != 0 {
+		clients.NoteNoOffset(q.Conn, group, topic, id) // for the next run of this pull
+		return false
 	}
+	if q.MayWait {
+		queue := pop.GroupQueue{Topic: topic, Group: group, QueueID: h.QueueID}
+		if from, ok := o.OwedFrom(group, topic, h.QueueID); ok && from < h.QueueOffset &&
+			o.Resets.Assign(queue, from, o.Consumers.Get(group)) == nil { // storeOffset logs that the table is full
+			return true
+		}
+	}
+	q.storeOffset(h.QueueOffset)
+	return true
 }
 
 // placeLite answers a broadcasting lite pull consumer that has no position with the offset at which it must go on. It sends

@@ -39,7 +39,9 @@ func (q *Pull) correctStart() (outcome pullOutcome, done bool) {
 			return outcome, true
 		}
 	}
-	q.commitStart()
+	if !q.commitStart() {
+		return pullWouldWait, true
+	}
 	q.noteReader()
 	if q.polls() && q.static.queue == nil {
 		if outcome, done = q.placeLite(); done {

@@ -27,6 +27,7 @@ import (
 	"skylark/broker/statictopic"
 	"skylark/broker/stats"
 	"skylark/broker/topic"
+	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/config"
 	"skylark/internal/clock"
@@ -39,6 +40,8 @@ import (
 type Options struct {
 	// Refers, if not nil, reports whether consumers may hold messages from the source of a mirror.
 	Refers func() bool
+	// OwedFrom is that of newqueues.Service.
+	OwedFrom func(group, topic string, queueID int32) (codec.QueueOffset, bool)
 	// HasReplicas, if not nil, reports whether this master has a slave or expects one.
 	HasReplicas func() bool
 

@@ -30,6 +30,7 @@ func (svc *Service) DeleteGroup(name string, withOffsets bool) (err error) {
 	defer svc.pushGroups()
 	if withOffsets {
 		svc.o.Offsets.DeleteGroup(name)
+		svc.o.NewQueues.Forget(name)
 		if err := svc.o.Offsets.Save(); err != nil {
 			return refusal.Newf(codec.RespSystemError, "%v", err)
 		}

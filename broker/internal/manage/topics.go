@@ -23,19 +23,19 @@ func (svc *Service) UpdateTopic(c body.TopicConfig, attributes string) (err erro
 
 // updateTopics warns of the messages that a smaller readQueueNums hides. They stay, and return with their queues.
 func (svc *Service) updateTopics(list ...body.TopicConfig) error {
-	began, readable := svc.o.Clock.Millis(), map[string]int32{}
+	if err := svc.o.Topics.Check(list...); err != nil {
+		return err
+	}
 	for _, c := range list {
 		if old := svc.o.Topics.Get(c.TopicName); old != nil && svc.o.Statics.Get(old.Name) == nil {
-			readable[old.Name] = old.Config.ReadQueueNums
+			// A queue may take sends before it becomes readable.
+			svc.o.NewQueues.Adding(old.Name, newqueues.Range(old.Config.ReadQueueNums, max(c.ReadQueueNums, c.WriteQueueNums)))
 		}
 	}
 	if err := svc.o.Horizons.UpdateTopics(list, func() error { return svc.o.Topics.Update(list...) }); err != nil {
 		return err
 	}
 	for _, c := range list {
-		if before, ok := readable[c.TopicName]; ok { // a queue may take sends before it becomes readable
-			svc.o.NewQueues.Added(c.TopicName, newqueues.Range(before, max(c.ReadQueueNums, c.WriteQueueNums)), began)
-		}
 		for _, id := range svc.o.Store.Queues(c.TopicName) {
 			if id >= c.ReadQueueNums {
 				svc.warnOfHidden(c.TopicName, id)
@@ -100,7 +100,7 @@ func (svc *Service) UpdateStaticTopic(c body.TopicConfig, d *body.TopicQueueMapp
 
 // storeStaticTopic stores the mapping first, because the topic's registration carries it.
 func (svc *Service) storeStaticTopic(c *body.TopicConfig, d *body.TopicQueueMappingDetail, force bool) error {
-	old, version, began := svc.o.Statics.Get(d.Topic), svc.o.Topics.DataVersion(), svc.o.Clock.Millis()
+	old, version := svc.o.Statics.Get(d.Topic), svc.o.Topics.DataVersion()
 	if err := svc.o.Statics.Update(d, force); err != nil {
 		return err
 	}
@@ -110,12 +110,17 @@ func (svc *Service) storeStaticTopic(c *body.TopicConfig, d *body.TopicQueueMapp
 	}
 	if fresh {
 		svc.o.NewStatic(d.Topic)
+	} else if t := svc.o.Topics.Get(d.Topic); old != nil && t != nil {
+		from := old.TotalQueues
+		for id, items := range d.HostedQueues {
+			if len(items) == 1 && items[0].QueueID >= t.Config.ReadQueueNums { // a crash may have left only its mapping
+				from = min(from, id)
+			}
+		}
+		svc.o.NewQueues.Adding(d.Topic, newqueues.Range(from, d.TotalQueues))
 	}
 	if err := svc.o.Topics.UpdateStatic(*c); err != nil {
 		return errors.Join(err, svc.o.Statics.Set(d.Topic, old))
-	}
-	if old != nil {
-		svc.o.NewQueues.Added(d.Topic, newqueues.Range(old.TotalQueues, d.TotalQueues), began)
 	}
 	if svc.o.Topics.DataVersion() != version {
 		return nil

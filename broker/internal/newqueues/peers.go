@@ -39,8 +39,7 @@ func (svc *Service) ask(name string, silent map[string]error) (failure error) {
 			awaited != nil && !slices.Contains(awaited, q.BrokerName) {
 			continue
 		}
-		addrs := route.BrokerDatas[i].BrokerAddrs
-		addr := addrs[slices.Min(slices.Collect(maps.Keys(addrs)))] // the master if there is one
+		addr := bestAddr(route.BrokerDatas[i])
 		if silent[q.BrokerName] == nil {
 			silent[q.BrokerName] = svc.startGroupsOf(addr, name, q.ReadQueueNums)
 		}
@@ -53,6 +52,11 @@ func (svc *Service) ask(name string, silent map[string]error) (failure error) {
 		}
 	}
 	return failure
+}
+
+// bestAddr returns the master's address if there is one.
+func bestAddr(d *body.BrokerData) string {
+	return d.BrokerAddrs[slices.Min(slices.Collect(maps.Keys(d.BrokerAddrs)))]
 }
 
 // startGroupsOf gives offset 0 to the groups that have an offset in some of a topic's queues on a broker, and none here.

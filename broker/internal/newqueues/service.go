@@ -62,13 +62,15 @@ type Service struct {
 	o    Options
 	wake chan struct{}
 
-	mu      sync.Mutex
-	changed map[string]bool // since the last round
+	mu          sync.Mutex
+	changed     map[string]bool // since the last round
+	absentSince int64           // ms, if Returned was called since the last round
 
 	// Only Run uses the rest. A new master starts them afresh, and so asks again.
 	answered map[string]bool     // by new topic: whether all its brokers have answered
 	awaited  map[string][]string // by topic: the brokers that have not, if only those are to be asked
 	brokers  []string            // the other brokers that the name servers listed last
+	absence  *absence            // the last one, for newFor after it
 	failing  bool
 }
 
@@ -105,13 +107,14 @@ func (svc *Service) Run() {
 
 func (svc *Service) round(periodic bool) {
 	svc.mu.Lock()
-	changed := svc.changed
-	svc.changed = map[string]bool{}
+	changed, absentSince := svc.changed, svc.absentSince
+	svc.changed, svc.absentSince = map[string]bool{}, 0
 	svc.mu.Unlock()
 	if svc.o.Self.IsSlave() || svc.o.Self.CheckTables() != nil || len(svc.o.Registrar.Servers()) == 0 {
-		svc.answered, svc.awaited, svc.brokers = nil, nil, nil
+		svc.answered, svc.awaited, svc.brokers, svc.absence = nil, nil, nil, nil
 		return
 	}
+	svc.updateAbsence(absentSince)
 	if svc.answered == nil {
 		svc.answered, svc.awaited = map[string]bool{}, map[string][]string{}
 		for _, t := range svc.o.Topics.All() {
@@ -128,12 +131,18 @@ func (svc *Service) round(periodic bool) {
 	if periodic {
 		maps.DeleteFunc(svc.answered, func(name string, _ bool) bool { return svc.o.Topics.Get(name) == nil })
 		maps.DeleteFunc(svc.awaited, func(name string, _ []string) bool { return svc.o.Topics.Get(name) == nil })
+		svc.o.Stale.StopAwaiting(svc.hasArrived)
 		due = svc.answered
 	}
-	if len(due) > 0 { // also between the ticks, because a broker that the routes lack now may be back before the next
-		svc.noteReturns()
-	}
 	var failure error
+	// Also between the ticks, because a broker that the routes lack now may be back before the next.
+	if wasAbsent := svc.absence != nil && (periodic || absentSince != 0); wasAbsent || len(due) > 0 {
+		if others, err := svc.o.Registrar.OtherBrokers(); err == nil {
+			if svc.noteReturns(slices.Collect(maps.Keys(others))); wasAbsent {
+				failure = svc.askAfterAbsence(others)
+			}
+		}
+	}
 	silent := map[string]error{}
 	for name := range due {
 		if svc.answered[name] {
@@ -148,19 +157,14 @@ func (svc *Service) round(periodic bool) {
 		}
 	}
 	if failure != nil && !svc.failing && svc.o.Registrar.Context().Err() == nil {
-		svc.o.Log.Warn("the consumer groups of a new topic on other brokers are not known yet; "+
-			"a stopped group may start at the end here until they are", "error", failure)
+		svc.o.Log.Warn("the consumer groups on other brokers are not known yet; "+
+			"a group without offsets may start at the end here until they are", "error", failure)
 	}
 	svc.failing = failure != nil || svc.failing && !periodic
 }
 
 // noteReturns has the new topics asked about again if a broker has appeared. One that was down was in no route.
-func (svc *Service) noteReturns() {
-	names, err := svc.o.Registrar.BrokerNames()
-	if err != nil {
-		return
-	}
-	names = slices.DeleteFunc(names, func(name string) bool { return name == svc.o.Config.Broker().BrokerName })
+func (svc *Service) noteReturns(names []string) {
 	if slices.ContainsFunc(names, func(name string) bool { return !slices.Contains(svc.brokers, name) }) {
 		for name, done := range svc.answered {
 			if svc.isNew(name) {
@@ -181,10 +185,12 @@ func (svc *Service) askAll(name string) {
 
 // isNew reports whether this broker has never had a message of a topic that is older than newFor.
 func (svc *Service) isNew(name string) bool {
-	if svc.o.Topics.IsSystem(name) || codec.IsRetryTopic(name) || codec.IsLMQ(name) || svc.o.Topics.Get(name) == nil {
-		return false
-	}
-	return svc.o.Clock.Millis()-svc.firstStoreTime(name) < newFor.Milliseconds()
+	return svc.isOrdinary(name) && svc.o.Clock.Millis()-svc.firstStoreTime(name) < newFor.Milliseconds()
+}
+
+// isOrdinary reports whether this broker has a topic, and its consumers may start at the end.
+func (svc *Service) isOrdinary(name string) bool {
+	return !svc.o.Topics.IsSystem(name) && !codec.IsRetryTopic(name) && !codec.IsLMQ(name) && svc.o.Topics.Get(name) != nil
 }
 
 // firstStoreTime returns the time in ms of a topic's first message here: now if there is none, and 1 if it is gone.
@@ -198,11 +204,11 @@ func (svc *Service) firstStoreTime(name string) int64 {
 	return first
 }
 
-// Added is told that a topic has got more queues on this broker since a time in ms. Groups that commit need nothing, because
-// they have offsets here. It may wait for the disk.
-func (svc *Service) Added(name string, ids []int32, since int64) {
+// Adding is told of a topic's further queues before they are stored, so that no crash leaves them without their readers.
+// Groups that commit need nothing, because they have offsets here. It may wait for the disk.
+func (svc *Service) Adding(name string, ids []int32) {
 	if len(ids) > 0 {
-		svc.owe(svc.o.Roster.List(name), ids, since)
+		svc.owe(svc.o.Roster.List(name), ids, svc.o.Clock.Millis())
 	}
 }
 

@@ -71,6 +71,8 @@ type Options struct {
 	HasReplicas func() bool
 	// Crashed means that the last broker on this store was Skylark, and did not stop cleanly.
 	Crashed bool
+	// OwedFrom is that of newqueues.Service.
+	OwedFrom func(group, topic string, queueID int32) (codec.QueueOffset, bool)
 	// Moved reports that a new pop would not be served here, because the master role is moving or has moved.
 	Moved func() bool
 }
@@ -108,7 +110,7 @@ func New(o Options) *Service {
 		StoreHost: svc.o.Self.StoreHost, Settings: svc.settings, Timed: svc.o.Delivery.RewriteTimed,
 		TimerIdle: svc.o.Delivery.TimerIdle, Follower: svc.o.Self.IsSlave, Acting: svc.o.Self.Escapes,
 		Elsewhere: func(name pop.RecordName, m *codec.Message) error { return svc.o.Escape.SendRevive(name, m) },
-		Fetch:     svc.o.Escape.FetchPopped, Hidden: o.Store.Hidden, Filtered: o.PassedOver.Note,
+		Fetch:     svc.o.Escape.FetchPopped, Hidden: o.Store.Hidden, Filtered: o.PassedOver.Note, OwedFrom: o.OwedFrom,
 		TopicQueues: svc.readableQueues, RetryLimit: svc.retryLimit, MakeTopic: svc.createRetryTopic,
 		Stored: svc.countStored, Forward: svc.o.Delivery.Forward, DeletedBefore: svc.o.Store.DeletedBefore,
 		RetryFilter: svc.o.Retries.Extend, OldestWaiting: svc.oldestWaiting, Freed: o.Lite.Wake, Count: svc.countEvent,

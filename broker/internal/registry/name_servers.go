@@ -1,6 +1,7 @@
 package registry
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -65,4 +66,14 @@ func (r *Registrar) RuntimeInfo(info map[string]string) {
 		info["networkAddrs"], info["masterAddrs"] = own.NetworkAddrs, own.MasterAddrs
 		info["defaultAddr"] = r.o.Self.RouteAddr()
 	}
+}
+
+// noteListed is called with mu after each successful registration. The routes may have preceded the answer.
+func (r *Registrar) noteListed(addr string) {
+	now := r.o.Clock.Millis()
+	if !r.accepted[addr] && r.o.Listed != nil {
+		sent := now - int64(r.o.Config.Broker().RegisterBrokerTimeoutMills)
+		r.o.Listed(cmp.Or(r.listedAt[addr], max(sent, r.o.Self.StartMillis)))
+	}
+	r.listedAt[addr] = now
 }

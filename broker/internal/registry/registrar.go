@@ -51,6 +51,8 @@ type Options struct {
 	// Refers, if not nil, returns the stage of a mirror that routes to its source, or "".
 	Refers func() referral.Stage
 
+	// Listed, if not nil, hears that a name server has the broker, and may have lacked it since a time in ms. It must not wait.
+	Listed func(absentSince int64)
 	// MasterFound receives the master that a name server reports.
 	MasterFound func(masterAddr, haAddr string)
 	// Handler serves requests that arrive on outgoing connections.
@@ -73,9 +75,10 @@ type Registrar struct {
 	started  bool // guarded by mu
 	retries  sync.WaitGroup
 	mu       sync.Mutex
-	failing  map[string]bool // name servers whose failure has been logged
-	accepted map[string]bool // name servers that have the registration
-	retrying map[string]int  // the number of retry requests for each name server
+	failing  map[string]bool  // name servers whose failure has been logged
+	accepted map[string]bool  // name servers that have the registration
+	listedAt map[string]int64 // when each last took a registration, in ms
+	retrying map[string]int   // the number of retry requests for each name server
 	watched  map[*client.Conn]bool
 	progress map[string]*progress
 
@@ -108,7 +111,7 @@ const (
 // New returns a Registrar that has not registered yet.
 func New(o Options) *Registrar {
 	r := &Registrar{o: o, done: make(chan struct{}), progress: map[string]*progress{},
-		servers: newNameServers(o), accepted: map[string]bool{},
+		servers: newNameServers(o), accepted: map[string]bool{}, listedAt: map[string]int64{},
 		period:  min(max(tasks.Millis(o.Config.Broker().RegisterNameServerPeriod), minRegisterPeriod), maxRegisterPeriod),
 		failing: map[string]bool{}, retrying: map[string]int{}, watched: map[*client.Conn]bool{}}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
@@ -317,6 +320,7 @@ func (r *Registrar) retryLoop(addr string) {
 			delete(r.retrying, addr)
 			delete(r.failing, addr)
 			delete(r.accepted, addr)
+			delete(r.listedAt, addr)
 		}
 		r.mu.Unlock()
 		if gone {
@@ -436,6 +440,9 @@ func (r *Registrar) result(addr string, err error) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if err == nil {
+		r.noteListed(addr)
+	}
 	r.accepted[addr] = err == nil
 	switch {
 	case err != nil && !r.failing[addr]:

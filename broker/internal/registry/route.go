@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"maps"
-	"slices"
 	"time"
 
 	"skylark/codec"
@@ -37,13 +36,16 @@ func (r *Registrar) Members() (map[int64]string, error) {
 	return g.BrokerMemberGroup.BrokerAddrs, nil
 }
 
-// BrokerNames returns the names of the registered replica groups of all clusters.
-func (r *Registrar) BrokerNames() ([]string, error) {
+// OtherBrokers returns the other registered replica groups of all clusters, by name.
+func (r *Registrar) OtherBrokers() (map[string]*body.BrokerData, error) {
 	info, err := query[body.ClusterInfo](r, codec.ReqGetBrokerClusterInfo, nil)
 	if err != nil {
 		return nil, err
 	}
-	return slices.Collect(maps.Keys(info.BrokerAddrTable)), nil
+	maps.DeleteFunc(info.BrokerAddrTable, func(name string, d *body.BrokerData) bool {
+		return d == nil || name == r.o.Config.Broker().BrokerName
+	})
+	return info.BrokerAddrTable, nil
 }
 
 // query asks the name servers until one responds with a body of type B.

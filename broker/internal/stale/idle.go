@@ -28,8 +28,10 @@ func (r Reader) name() string {
 }
 
 // IdleSince returns the time in ms since which a reader has got nothing, or 0. It does not wait.
-func (t *Table) IdleSince(r Reader) int64 {
-	if entry := t.Get(r.name()); entry != nil {
+func (t *Table) IdleSince(r Reader) int64 { return t.millisOf(r.name()) }
+
+func (t *Table) millisOf(name string) int64 {
+	if entry := t.Get(name); entry != nil {
 		return entry.Millis()
 	}
 	return 0
@@ -51,11 +53,18 @@ func (t *Table) SetIdle(r Reader, since int64) {
 
 // AddIdle is SetIdle for those of many readers that have no entry.
 func (t *Table) AddIdle(since int64, readers iter.Seq[Reader]) {
+	t.addTimes(idlePrefix, since, func(yield func(string) bool) {
+		readers(func(r Reader) bool { return yield(r.name()) })
+	})
+}
+
+// addTimes gives a time to the names that have none, and then keeps the newest maxIdle entries with their prefix.
+func (t *Table) addTimes(prefix string, since int64, names iter.Seq[string]) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	added := 0
-	for r := range readers {
-		if name := r.name(); t.Get(name) == nil {
+	for name := range names {
+		if t.Get(name) == nil {
 			t.set(name, Deletion{Millis: since})
 			t.changed(name)
 			if added++; added == maxIdle {
@@ -68,7 +77,7 @@ func (t *Table) AddIdle(since int64, readers iter.Seq[Reader]) {
 	}
 	var all []*Topic
 	for name, entry := range t.topics.All() {
-		if strings.HasPrefix(name, idlePrefix) {
+		if strings.HasPrefix(name, prefix) {
 			all = append(all, entry)
 		}
 	}

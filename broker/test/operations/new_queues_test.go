@@ -96,15 +96,15 @@ func TestTopicThatASendCreatesGetsTheGroupsOfItsOtherBrokers(t *testing.T) {
 	})
 }
 
-// lookups counts the requests on a connection that name a topic "Spread...".
-type lookups struct {
+// tapped shows what is written to a connection.
+type tapped struct {
 	net.Conn
-	n *atomic.Int32
+	see func([]byte)
 }
 
-func (l lookups) Write(p []byte) (int, error) {
-	l.n.Add(int32(bytes.Count(p, []byte("Spread"))))
-	return l.Conn.Write(p)
+func (c tapped) Write(p []byte) (int, error) {
+	c.see(p)
+	return c.Conn.Write(p)
 }
 
 func TestOnlyTheBrokerThatHasNotAnsweredIsAskedAgain(t *testing.T) {
@@ -118,7 +118,7 @@ func TestOnlyTheBrokerThatHasNotAnsweredIsAskedAgain(t *testing.T) {
 				return nil, errors.New("no route to host")
 			}
 			conn, err := s.Network.Dial(ctx, addr)
-			return lookups{conn, &requests}, err
+			return tapped{conn, func(p []byte) { requests.Add(int32(bytes.Count(p, []byte("Spread")))) }}, err
 		})
 		cut.Store(true)
 		c := Start(f, s)
@@ -256,4 +256,40 @@ func TestStoppedBroadcasterGetsWhatWasSentBeforeAQueueBecameReadable(t *testing.
 		Elapse(3 * time.Minute)
 		require.Equal(f, []string{"hidden", "readable"}, restarted{"c", body.ConsumePassively, true}.read(f, f.a))
 	})
+}
+
+func TestStoppedBroadcasterBeginsAQueueThatWasAddedJustBeforeAPowerCut(t *testing.T) {
+	for name, resize := range map[string]func(*fleet, int32){
+		"plain":  func(f *fleet, n int32) { f.a.CreateTopic("T", n, 6) },
+		"static": func(f *fleet, n int32) { Permitted(f, f.a.Do(StaticRequest(f.T, "T", int64(n), n, nil))) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			twoBrokers(t, "", func(f *fleet) {
+				resize(f, 1)
+				f.a.HangUpAndStop()
+				var atRegistration atomic.Pointer[vfs.MemFS]
+				s, next := f.a.Setup, f.a.Setup
+				s.Namesrv = client.DialerFunc(func(ctx context.Context, _, addr string) (net.Conn, error) {
+					conn, err := s.Network.Dial(ctx, addr)
+					return tapped{conn, func(p []byte) {
+						if bytes.Contains(p, []byte(`"readQueueNums":2,`)) {
+							atRegistration.CompareAndSwap(nil, s.FS.(*vfs.MemFS).CrashClone(1))
+						}
+					}}, err
+				})
+				f.a = Start(f, s)
+				p := f.broadcaster("c", body.ConsumePassively).Peer
+				pullOne(p, "T", 0)
+				p.Close()
+				Elapse(10 * time.Second)
+				resize(f, 2)
+				f.a.HangUpAndStop()
+				next.FS = atRegistration.Load()
+				f.a = Start(f, next)
+				f.a.MustSend("T", 1, "", "first")
+				Elapse(3 * time.Minute)
+				require.Equal(f, []string{"first"}, restarted{"c", body.ConsumePassively, true}.read(f, f.a))
+			})
+		})
+	}
 }

@@ -44,3 +44,16 @@ func Fetch[V any](ctx context.Context, c *client.Client, addr string, code int, 
 		}
 	}
 }
+
+// FetchOffsets returns all consumer offsets of the broker at addr.
+func FetchOffsets(ctx context.Context, c *client.Client, addr string) (*body.ConsumerOffsetSerializeWrapper, error) {
+	var offsets tablelog.Mirror[tablelog.Offsets]
+	answer, paged, err := Fetch(ctx, c, addr, codec.ReqGetAllConsumerOffset, &offsets)
+	if err != nil {
+		return nil, err
+	} else if paged {
+		return tablelog.WrapOffsets(offsets.Table(), false), nil
+	}
+	w := new(body.ConsumerOffsetSerializeWrapper)
+	return w, body.Decode(answer.Body, w)
+}

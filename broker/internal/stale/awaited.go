@@ -1,0 +1,38 @@
+package stale
+
+import (
+	"slices"
+	"strings"
+)
+
+// A clustering group that begins a topic while this broker is out of the routes comes here later than the producers. The
+// table keeps the time of the broker's return, until the group has its offsets here. It keeps maxIdle of these entries too.
+const awaitedPrefix = broadcasters + "-awaited "
+
+// Subscriber is a clustering group in one topic.
+type Subscriber struct{ Group, Topic string }
+
+func (s Subscriber) name() string { return awaitedPrefix + s.Group + " " + s.Topic }
+
+// AwaitedSince returns the time in ms from which a group is owed a topic's messages, or 0. It does not wait.
+func (t *Table) AwaitedSince(s Subscriber) int64 { return t.millisOf(s.name()) }
+
+// Await sets the result of AwaitedSince for those that have none.
+func (t *Table) Await(since int64, list []Subscriber) {
+	t.addTimes(awaitedPrefix, since, func(yield func(string) bool) {
+		slices.Values(list)(func(s Subscriber) bool { return yield(s.name()) })
+	})
+}
+
+// StopAwaiting removes the entries that match.
+func (t *Table) StopAwaiting(match func(Subscriber) bool) {
+	for name := range t.topics.All() {
+		rest, awaited := strings.CutPrefix(name, awaitedPrefix)
+		if group, topic, _ := strings.Cut(rest, " "); awaited && match(Subscriber{group, topic}) {
+			t.mu.Lock()
+			t.topics.Set(name, nil)
+			t.changed(name)
+			t.mu.Unlock()
+		}
+	}
+}

@@ -1,0 +1,165 @@
+package operations_test
+
+import (
+	"context"
+	"errors"
+	"net"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	. "skylark/broker/internal/brokertest"
+	"skylark/client"
+	"skylark/codec"
+)
+
+// cable is a dialer whose connections can be cut.
+type cable struct {
+	dial  func(ctx context.Context, addr string) (net.Conn, error)
+	mu    sync.Mutex
+	cut   bool
+	conns []net.Conn
+}
+
+func (c *cable) DialContext(ctx context.Context, _, addr string) (net.Conn, error) {
+	conn, err := c.dial(ctx, addr)
+	if err != nil {
+		return nil, err
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.cut {
+		return nil, errors.Join(errors.New("no route to host"), conn.Close())
+	}
+	c.conns = append(c.conns, conn)
+	return conn, nil
+}
+
+func (c *cable) setCut(cut bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, conn := range c.conns {
+		_ = conn.Close()
+	}
+	c.cut, c.conns = cut, nil
+}
+
+// absences take broker-b out of the routes while something happens.
+var absences = map[string]func(f *fleet, meanwhile func()){
+	"restart": func(f *fleet, meanwhile func()) {
+		f.b.HangUpAndStop()
+		meanwhile()
+		f.b = Start(f, f.b.Setup)
+	},
+	"overlapping restarts": func(f *fleet, meanwhile func()) {
+		f.b.HangUpAndStop()
+		meanwhile()
+		f.a.HangUpAndStop()
+		f.b = Start(f, f.b.Setup)
+		Elapse(time.Second)
+		f.a = Start(f, f.a.Setup)
+	},
+	"partition": func(f *fleet, meanwhile func()) {
+		f.b.HangUpAndStop()
+		s, link := f.b.Setup, &cable{dial: f.b.Setup.Network.Dial}
+		s.Namesrv = client.DialerFunc(link.DialContext)
+		f.b = Start(f, s)
+		Elapse(time.Second)
+		link.setCut(true)
+		Elapse(time.Second)
+		meanwhile()
+		link.setCut(false)
+	},
+}
+
+// withOldTopic gives broker-b the topic T with two old messages in each of two queues.
+func withOldTopic(t *testing.T, test func(*fleet)) {
+	twoBrokers(t, "initPopOffsetByCheckMsgInMem=false\n", func(f *fleet) {
+		f.b.CreateTopic("T", 2, 6)
+		for i := range 4 {
+			f.b.MustSend("T", i%2, "", "old")
+		}
+		f.later()
+		Elapse(time.Second)
+		test(f)
+	})
+}
+
+// beginPulling reads a queue of T as a push consumer does whose group has no offset. It loses its first connection together
+// with the answer to its first pull.
+func beginPulling(f *fleet, group string, id int32, fromEnd bool) (got []string) {
+	p, at := f.b.Dial(), codec.QueueOffset(0)
+	require.Equal(f, codec.RespQueryNotFound, p.Call(codec.ReqQueryConsumerOffset, &codec.QueryConsumerOffsetRequestHeader{
+		ConsumerGroup: group, Topic: "T", QueueID: id, SetZeroIfNotFound: new(false)}, nil).Code)
+	if fromEnd {
+		var end codec.OffsetResponseHeader
+		require.NoError(f, codec.DecodeHeader(p.Call(codec.ReqGetMaxOffset,
+			&codec.GetMaxOffsetRequestHeader{Topic: "T", QueueID: id}, nil), &end))
+		at = end.Offset
+	}
+	pull := func() *codec.Command {
+		return p.Do(PullWith(group, "T", int(id), at, func(h *codec.PullMessageHeader) {
+			h.SysFlag, h.SuspendTimeoutMillis = h.SysFlag|codec.PullFlagSuspend, 100
+		}))
+	}
+	pull()
+	p.Close()
+	p = f.b.Dial()
+	defer p.Close()
+	for pulls := 0; ; pulls++ {
+		answer, h := p.Pulled(pull())
+		if got, at = append(got, Bodies(f, answer)...), h.NextBeginOffset; answer.Code == codec.RespPullNotFound {
+			return got
+		}
+		require.Less(f, pulls, 5, answer.Remark)
+	}
+}
+
+func beginPopping(f *fleet, group string, id int32) []string {
+	return Bodies(f, f.b.PopAs(group, "T", func(h *codec.PopMessageRequestHeader) {
+		h.InitMode, h.QueueID = codec.ConsumeInitModeMax, id
+	}))
+}
+
+func (f *fleet) beginOnA(groups ...string) {
+	for _, group := range groups {
+		f.a.CreateGroup(group, nil)
+		f.a.Commit(group, "T", 0, 0)
+	}
+}
+
+func TestGroupThatBeginsWhileABrokerIsAwayMissesNothingThere(t *testing.T) {
+	for name, away := range absences {
+		t.Run(name, func(t *testing.T) {
+			withOldTopic(t, func(f *fleet) {
+				away(f, func() { f.beginOnA("pulls", "pops", "from-first") })
+				f.b.SendN("T", 0, 3)
+				f.b.SendN("T", 1, 3)
+				Elapse(15 * time.Second)
+				f.beginOnA("late")
+				Elapse(15 * time.Second)
+				require.Empty(f, f.b.Offsets.GroupsOf("T"), "a group that may never come has no lag")
+				require.Empty(f, beginPulling(f, "late", 0, true), "a later group starts at the end")
+				f.b = f.b.Kill()
+				for id := range int32(2) {
+					require.Equal(f, []string{"m0", "m1", "m2"}, beginPulling(f, "pulls", id, true))
+					require.Equal(f, []string{"m0", "m1", "m2"}, beginPopping(f, "pops", id))
+					require.Equal(f, []string{"old", "old", "m0", "m1", "m2"}, beginPulling(f, "from-first", id, false))
+					Elapse(15 * time.Second)
+				}
+			})
+		})
+	}
+}
+
+func TestDeletedGroupIsOwedNothingOfABrokerThatWasAway(t *testing.T) {
+	withOldTopic(t, func(f *fleet) {
+		absences["restart"](f, func() { f.beginOnA("deleted") })
+		Elapse(time.Second)
+		f.b.SendN("T", 0, 3)
+		f.must("group delete", "group=deleted")
+		require.Empty(f, beginPulling(f, "deleted", 0, true))
+	})
+}
