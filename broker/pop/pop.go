@@ -280,7 +280,9 @@ func (s *Service) read(resp *Response, set *Settings, q *queue, at codec.QueueOf
 		at = res.NextOffset
 		q.wait, q.next = q.wait[:0], -1
 		s.commit(q, at)
-		get.Offset, get.MaxMsgs, pick.start, pick.acked, pick.end = at, pick.room, at, nil, math.MaxInt64
+		if get.Offset, pick.start, pick.end = at, at, math.MaxInt64; res.Status == store.GetOffsetOverflowBadly {
+			get.MaxMsgs, pick.acked = pick.room, nil // other messages will get those offsets
+		}
 		s.o.Store.Get(get, res)
 	}
 	defer res.Messages.Release()
