@@ -21,6 +21,8 @@ const (
 	maxKeyed = 1 << 21
 	// minKeyed is how many a queue may keep whatever the others do.
 	minKeyed = 256
+	// keyedPerRecord bounds the messages of a change that no request has asked for.
+	keyedPerRecord = 512
 )
 
 // setKeyed replaces the order by key, or with nil drops it.
@@ -168,7 +170,7 @@ func (s *Service) tendKeyed(t *table) {
 	var wake, check []queueKey
 	t.eachKeyed(func(d *deliveries) {
 		if !s.standsAt(d.queueKey, d.keyed.Floor()) || d.keyed.Len() == 0 && !s.Pops(d.topic, d.group, d.queueID) ||
-			d.keyed.Len() > 0 && d.keyed.Floor() < s.o.Store.MinOffset(d.topic, d.queueID) {
+			d.keyed.Len() > 0 && d.keyed.Floor() < s.o.Store.MinOffset(d.topic, d.queueID) || s.outlivesLog(d.keyed) {
 			check = append(check, d.queueKey)
 		} else if s.hasMore(t, d.queueKey, d.keyed) {
 			wake = append(wake, d.queueKey)
@@ -178,6 +180,7 @@ func (s *Service) tendKeyed(t *table) {
 		q := s.lockQueue(k)
 		if keyed, _ := s.checkKeyed(t, q, false); keyed { // after an error, the next turn tries again
 			s.trimKeyed(t, q)
+			s.restateKeyed(t, q)
 		}
 		q.mu.Unlock()
 	}
@@ -188,7 +191,6 @@ func (s *Service) tendKeyed(t *table) {
 
 // trimKeyed finishes the messages that have expired or were purged, unless a consumer has them. Called with q.mu.
 func (s *Service) trimKeyed(t *table, q *queue) {
-	const perRecord = 512
 	res := s.getOne(q.queueKey, s.committed(q.queueKey), nil) // unlike MinOffset, it knows what an archive may still have
 	end := res.HiddenEnd
 	if res.Messages.Release(); res.Status == store.GetOffsetTooSmall {
@@ -204,11 +206,37 @@ func (s *Service) trimKeyed(t *table, q *queue) {
 			}
 		}
 	})
-	for offsets := range slices.Chunk(gone, perRecord) {
+	for offsets := range slices.Chunk(gone, keyedPerRecord) {
 		if _, err := s.changeKeyed(t, q, &keyorder.Change{Op: keyorder.Ack, Finished: offsets}); err != nil {
 			return
 		}
 	}
+}
+
+// outlivesLog reports whether a master's log no longer tells a new replica which messages are unfinished.
+func (s *Service) outlivesLog(k *keyorder.Queue) bool {
+	first, _ := s.logBounds()
+	return k.Len() > 0 && k.Origin < first && s.leads()
+}
+
+// restateKeyed records the unfinished messages again, since an archive keeps them for longer than their notes. After an error,
+// the next turn starts over. Called with q.mu.
+func (s *Service) restateKeyed(t *table, q *queue) {
+	t.withKeyed(q.queueKey, func(k *keyorder.Queue) {
+		if !t.serving.Load() || !s.outlivesLog(k) {
+			return
+		}
+		origin := k.Origin
+		for _, c := range k.Restate(keyedPerRecord) {
+			c.Previous = k.Last
+			put, err := s.putNote(&note{kind: noteKeyed, queueKey: q.queueKey, detail: c.Append(nil)})
+			if err != nil {
+				k.Origin = origin
+				return
+			}
+			k.Apply(&c, put.PhyOffset, 0)
+		}
+	})
 }
 
 // adoptKeyed moves offsets up to their floors, since offsets are recorded later than acks.

@@ -30,7 +30,7 @@ const (
 // Change is one record of the log.
 type Change struct {
 	Op Op
-	// Previous and From are Last and Next of the Queue that the change was made for.
+	// Previous and From are Last and Next of the Queue that the change was made for. Restate sets an earlier From.
 	Previous codec.PhyOffset
 	From     codec.QueueOffset
 	// Finished are removed first.
@@ -56,7 +56,7 @@ func (q *Queue) Apply(c *Change, p codec.PhyOffset, visible int64) *Queue {
 	if q != nil && p <= q.Last {
 		return q
 	}
-	if q == nil || q.Last != c.Previous {
+	if q == nil || q.Last != c.Previous || c.From < q.Base || c.From > q.Next {
 		q = New(c.From)
 	}
 	if q.Last = p; q.Floor() >= c.From {
@@ -94,7 +94,7 @@ func (q *Queue) Apply(c *Change, p codec.PhyOffset, visible int64) *Queue {
 			m.Visible = visible
 			q.setPop(m, pop)
 		case Ack:
-			m.Acked = true
+			m.Acked = m.Pop != nil // Restate leaves out the deliveries
 		case Delay, Suspend:
 			m.Visible, m.delayed, m.suspended = visible, true, c.Op == Suspend
 		case Discount:
@@ -103,6 +103,21 @@ func (q *Queue) Apply(c *Change, p codec.PhyOffset, visible int64) *Queue {
 		q.rank(first)
 	}
 	return q
+}
+
+// Restate returns changes of up to n messages each, from which a new replica learns the unfinished messages as held ones. In a
+// Queue that has them, they only move Origin. The caller sets Previous.
+func (q *Queue) Restate(n int) (changes []Change) {
+	c := Change{Op: Add, From: q.Floor()}
+	for m := range q.All {
+		if len(c.Added) == n {
+			c.Next = m.Offset
+			changes, c = append(changes, c), Change{Op: Add, From: m.Offset}
+		}
+		c.Added = append(c.Added, Added{m.Offset, m.Key, m.Failures, m.Repeats})
+	}
+	c.Next = q.Next
+	return append(changes, c)
 }
 
 func (q *Queue) add(m *Message) {

@@ -118,6 +118,29 @@ func TestQueueFollowsTheModel(t *testing.T) {
 	}
 }
 
+func TestReplicaWithAnyPartOfARestatementSkipsNothing(t *testing.T) {
+	for written := range 4 {
+		for missed := range written + 2 {
+			q := New(0).Apply(&Change{Op: Add, Next: 9, Added: []Added{{Offset: 1}, {Offset: 3}, {Offset: 6, Key: 1}}}, 1, 0)
+			changes := slices.Concat([]Change{{Op: Deliver, From: 9, Offsets: []codec.QueueOffset{1, 3}}}, q.Restate(1)[:written],
+				[]Change{{Op: Ack, From: 9, Offsets: []codec.QueueOffset{3}}})
+			var late *Queue
+			for i, c := range changes {
+				c.Previous = q.Last
+				if q = q.Apply(&c, q.Last+1, 0); i >= missed {
+					late = late.Apply(&c, q.Last, 0)
+				}
+			}
+			require.Equal(t, []int{3, 1}, []int{q.Len(), q.Held()})
+			require.Equal(t, offsetsFrom(q, late.Base), offsetsFrom(late, 0))
+			require.Equal(t, written == 3 && missed <= 1, late.Floor() == q.Floor())
+			for m := range late.All {
+				require.False(t, m.Acked, "it must follow the first of its key again")
+			}
+		}
+	}
+}
+
 // Whatever a file and a record say, all messages can be finished.
 func FuzzQueue(f *testing.F) {
 	q := New(0).Apply(&Change{Op: Add, Added: []Added{{Offset: 0}, {Offset: 1, Key: 1}, {Offset: 2}}}, 1, 0)
