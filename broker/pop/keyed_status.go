@@ -68,6 +68,7 @@ const blockedAfterMillis = 1000
 // BlockedKeys lists up to most keys of a queue, the oldest message first. It may wait for the disk.
 func (s *Service) BlockedKeys(q GroupQueue, most int) (list []BlockedKey) {
 	key, now := queueKey{q.Topic, q.Group, q.QueueID}, s.o.Clock.Millis()
+	var newest []codec.QueueOffset // of each key
 	s.table.Load().withKeyed(key, func(k *keyorder.Queue) {
 		for m := range k.All {
 			if len(list) == most {
@@ -75,15 +76,18 @@ func (s *Service) BlockedKeys(q GroupQueue, most int) (list []BlockedKey) {
 			}
 			if m.Pop != nil && (m.Failures > 0 || now-m.Pop.Time >= blockedAfterMillis) && k.IsFirst(m) {
 				b := BlockedKey{Offset: m.Offset, Failures: m.Failures, OpenMillis: max(now-m.Pop.Time, 0)}
-				for later := m.Later(); later != nil; later = later.Later() {
+				for ; m.Later() != nil; m = m.Later() {
 					b.Waiting++
 				}
-				list = append(list, b)
+				list, newest = append(list, b), append(newest, m.Offset)
 			}
 		}
 	})
 	for i := range list {
-		list[i].Key, _ = s.KeyAt(q.Topic, q.QueueID, list[i].Offset) // without the name, the offset still helps
+		var ok bool
+		if list[i].Key, ok = s.KeyAt(q.Topic, q.QueueID, list[i].Offset); !ok { // it may have been deleted or compacted away
+			list[i].Key, _ = s.KeyAt(q.Topic, q.QueueID, newest[i]) // without the name, the offset still helps
+		}
 	}
 	return list
 }

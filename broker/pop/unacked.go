@@ -2,6 +2,7 @@ package pop
 
 import (
 	"skylark/codec"
+	"skylark/store"
 )
 
 // GroupQueue names a queue as one group consumes it.
@@ -15,7 +16,7 @@ type Unacked struct {
 	Count       int64
 	First, Last codec.QueueOffset
 	Ordered     bool
-	// AckedAhead counts the messages of an ordered queue that are acknowledged although the group's offset is before them.
+	// AckedAhead counts the stored messages of an ordered queue that are acknowledged although the group's offset is before them.
 	AckedAhead int64
 	// ByKey is set, in place of AckedAhead, if the queue is ordered by key. Count may be 0 then.
 	ByKey *KeyOrder
@@ -28,7 +29,7 @@ func (u *Unacked) add(at codec.QueueOffset) {
 	u.Last = max(u.Last, at)
 }
 
-// Unacked covers the messages from an offset on, of one group or with "" of all.
+// Unacked covers the messages from an offset on, of one group or with "" of all. It may wait for the disk.
 func (s *Service) Unacked(group string, from codec.QueueOffset) map[GroupQueue]Unacked {
 	out := map[GroupQueue]Unacked{}
 	add := func(q GroupQueue, at codec.QueueOffset, ordered bool) {
@@ -46,6 +47,7 @@ func (s *Service) Unacked(group string, from codec.QueueOffset) map[GroupQueue]U
 		}
 	}
 	s.addKeyed(out, group, from)
+	ahead := map[queueKey][]int64{}
 	s.order.each(func(k queueKey, o *orderInfo) {
 		q := GroupQueue{k.topic, k.group, k.queueID}
 		if _, unordered := out[q]; unordered || group != "" && k.group != group { // the group has changed its kind
@@ -55,16 +57,34 @@ func (s *Service) Unacked(group string, from codec.QueueOffset) map[GroupQueue]U
 		for _, at := range o.openFrom(committed) {
 			add(q, at, true)
 		}
-		if n := len(o.ackedFrom(committed)); n > 0 {
-			u, ok := out[q]
-			if !ok {
-				u.First, u.Last = committed, committed-1
-			}
-			u.Ordered, u.AckedAhead = true, int64(n)
-			out[q] = u
+		if acked := o.ackedFrom(committed); len(acked) > 0 {
+			ahead[k] = acked
 		}
 	})
+	for k, acked := range ahead {
+		q, first := GroupQueue{k.topic, k.group, k.queueID}, max(s.committed(k), s.o.Store.MinOffset(k.topic, k.queueID))
+		u, ok := out[q]
+		if !ok {
+			u.First, u.Last = first, first-1
+		}
+		u.Ordered, u.AckedAhead = true, s.countStored(k, acked, first)
+		out[q] = u
+	}
 	return out
+}
+
+// countStored counts those of some offsets, from first on, whose messages no compaction has removed.
+func (s *Service) countStored(k queueKey, offsets []int64, first codec.QueueOffset) (n int64) {
+	st, ok := s.o.Store.(*store.MessageStore)
+	sparse := ok && st.CompactedAway(k.topic, k.queueID, first) > 0
+	for _, offset := range offsets {
+		if at := codec.QueueOffset(offset); at >= first && sparse {
+			_ = s.visitMessage(k, at, func(*codec.Record) { n++ }) // in doubt, the lag is too high
+		} else if at >= first {
+			n++
+		}
+	}
+	return n
 }
 
 // openOffsets lists the invisible messages of unordered pops, of one group or with "" of all. A slave leaves out the check

@@ -127,7 +127,7 @@ func (svc *Service) progress(key pop.GroupQueue, open unacked, ages bool) insigh
 		}
 	}
 	if ages && q.Lag > 0 {
-		if stored := svc.o.Store.StoreTimeOf(topic, id, oldest); stored > 0 {
+		if stored := svc.o.Store.StoreTimeOf(topic, id, max(oldest, svc.MinOffset(topic, id))); stored > 0 {
 			q.LagMillis = max(svc.o.Clock.Millis()-stored, 0)
 		}
 	}
