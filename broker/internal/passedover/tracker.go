@@ -157,11 +157,16 @@ func (t *Tracker) expired(q pop.GroupQueue, c *tally) bool {
 	return t.Clock.Now().Sub(c.at) > keptFor || c.logEnd <= t.Store.DeletedBefore(q.Topic)
 }
 
-// Of returns what a group has passed over in a queue from an offset on, or nil.
+// Of returns what a group has passed over in a queue from an offset on, or nil. It leaves out the messages that have
+// expired, since a reset to those is refused. It may wait for the disk.
 func (t *Tracker) Of(q pop.GroupQueue, from codec.QueueOffset) *insight.PassedOver {
-	if t == nil {
+	if t == nil || t.counted(q, from) == nil {
 		return nil
 	}
+	return t.counted(q, max(from, t.Store.MinOffset(q.Topic, q.QueueID)))
+}
+
+func (t *Tracker) counted(q pop.GroupQueue, from codec.QueueOffset) *insight.PassedOver {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	c := t.queues[q]
