@@ -168,11 +168,14 @@ func (d *memData) copyTo(to *memData, c *crash) {
 		limit = d.lowSize
 	}
 	for number := range pagesIn(limit) {
-		old := pageOf(pages, number)
+		if samePage(pageOf(pages, number), pageOf(d.pages, number)) {
+			continue
+		}
+		old := *pageOf(pages, number)
 		fresh := old
 		d.peek(fresh[:min(PageSize, limit-number*PageSize)], number*PageSize)
 		if fresh != old && (c.keepCache || !d.countsAsClean(number)) {
-			pages = setPage(pages, number, c.page(old, fresh))
+			pages = setPage(pages, number, new(c.page(old, fresh)))
 		}
 	}
 	if !cutPending || cutDone {
@@ -195,13 +198,10 @@ func (d *memData) fill(pages []*memPage, size int64) {
 	d.durable, d.durableSize, d.lowSize = pages, size, size
 	d.grow(size)
 	for number, page := range pages {
-		if page == nil {
-			continue
+		if page != nil {
+			d.poke(page[:], int64(number)*PageSize)
+			d.charge(int64(number))
 		}
-		off := int64(number) * PageSize
-		done := 0
-		d.spans(off, PageSize, func(piece []byte) { done += copy(piece, page[done:]) })
-		d.charge(int64(number))
 	}
 }
 

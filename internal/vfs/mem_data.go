@@ -1,7 +1,6 @@
 package vfs
 
 import (
-	"bytes"
 	"fmt"
 	"io"
 	"sync"
@@ -12,31 +11,31 @@ import (
 const (
 	// maxMemFile is the largest file of a MemFS (EFBIG beyond): a wild offset must not eat the machine.
 	maxMemFile = 8 << 30
-	// maxMemGrowth is the most a file's memory grows ahead of need.
-	maxMemGrowth = 1 << 20
 	// poisonLimit is the largest mapping whose memory is poisoned when it goes away; it costs a copy of the
 	// file.
 	poisonLimit = 16 << 20
 	poisonByte  = 0xDB
 )
 
-// memPage is a page of a durable image. It never changes once it is in one, so crash clones share it.
+// memPage is a page of an image. It never changes once it is in a durable one, so crash clones share it.
 type memPage [PageSize]byte
+
+// zeroPage stands for a page that an image lacks. It is only read.
+var zeroPage memPage
 
 // memData is the content of a file.
 //
-// The volatile image is a list of extents that follow each other without a gap, each a whole number of
-// pages. Growing adds an extent and moves nothing, so the first extent can be mapped; Map joins all into
-// one when it needs more than the first and nothing is mapped. Bytes past size are zero.
+// Both images are slices of pages in which nil is a page of zeros, so large files cost little until they are
+// written. Map moves the volatile pages into one piece of memory. Bytes past size are zero.
 //
-// The durable image is a slice of pages in which nil is a page of zeros. lowSize is the smallest size since
-// the last Sync: durable bytes beyond it belong to a content that was cut off, and after a crash the cut
-// may have happened or not.
+// lowSize is the smallest size since the last Sync: durable bytes beyond it belong to a content that was cut
+// off, and after a crash the cut may have happened or not.
 type memData struct {
 	space *memSpace
 
 	mu       sync.RWMutex
-	extents  [][]byte
+	pages    []*memPage
+	flat     []byte // holds the first pages, for mappings
 	size     int64
 	reserved pageSet
 	mtime    time.Time
@@ -65,39 +64,21 @@ func (d *memData) setMtime(mtime time.Time) {
 	d.mtime = mtime
 }
 
-// spans calls f with the pieces of memory that hold [off, off+n), which must be backed. The caller holds mu.
-func (d *memData) spans(off, n int64, f func(piece []byte)) {
-	base := int64(0)
-	for _, extent := range d.extents {
-		if n == 0 {
-			return
+// poke is the reverse of peek. The caller holds mu.
+func (d *memData) poke(src []byte, off int64) {
+	d.pages = extend(d.pages, pagesIn(off+int64(len(src))))
+	for len(src) > 0 {
+		page := &d.pages[off/PageSize]
+		if *page == nil {
+			*page = new(memPage)
 		}
-		length := int64(len(extent))
-		if off < base+length {
-			piece := extent[off-base:]
-			piece = piece[:min(int64(len(piece)), n)]
-			f(piece)
-			off += int64(len(piece))
-			n -= int64(len(piece))
-		}
-		base += length
+		n := copyUnseen((*page)[off%PageSize:], src)
+		src, off = src[n:], off+int64(n)
 	}
 }
 
-func (d *memData) backed() int64 {
-	total := int64(0)
-	for _, extent := range d.extents {
-		total += int64(len(extent))
-	}
-	return total
-}
-
-// back makes memory for [0, size).
-func (d *memData) back(size int64) {
-	have := d.backed()
-	if need := roundUp(size) - have; need > 0 {
-		d.extents = append(d.extents, make([]byte, max(need, min(have, maxMemGrowth))))
-	}
+func extend(pages []*memPage, count int64) []*memPage {
+	return append(pages, make([]*memPage, max(count-int64(len(pages)), 0))...)
 }
 
 func (d *memData) readAt(p []byte, off int64) (int, error) {
@@ -136,10 +117,9 @@ func (d *memData) writeAt(p []byte, off int64, now time.Time) (int, error) {
 	d.grow(end)
 	d.dirty(off, end)
 	d.mtime = now
-	done := 0
 	// As with the kernel, a write may meet readers of a mapping: a repair overwrites damage that they are checking.
-	d.spans(off, end-off, func(piece []byte) { done += copyUnseen(piece, p[done:]) })
-	return done, err
+	d.poke(p[:end-off], off)
+	return int(end - off), err
 }
 
 // reserve charges the pages of [off, end) and returns how far it got: the end, or the start of the page the
@@ -173,12 +153,7 @@ func (d *memData) reserve(off, end int64, all bool) (int64, error) {
 	return end, nil
 }
 
-func (d *memData) grow(size int64) {
-	if size > d.size {
-		d.back(size)
-		d.size = size
-	}
-}
+func (d *memData) grow(size int64) { d.size = max(d.size, size) }
 
 func (d *memData) allocate(off, n int64, now time.Time) error {
 	d.mu.Lock()
@@ -215,26 +190,16 @@ func (d *memData) truncate(size int64, now time.Time) error {
 		d.grow(size)
 		return nil
 	}
-	d.spans(size, d.size-size, func(piece []byte) { clear(piece) })
+	clear(d.flat[min(size, int64(len(d.flat))):])
+	if page := pageOf(d.pages, size/PageSize); page != &zeroPage {
+		clear(page[size%PageSize:])
+	}
+	clear(d.pages[min(pagesIn(max(size, int64(len(d.flat)))), int64(len(d.pages))):])
 	d.dirty(size, d.size)
 	d.size = size
 	d.lowSize = min(d.lowSize, size)
 	d.space.give(d.reserved.removeFrom(pagesIn(size)) * PageSize)
-	d.dropExtents()
 	return nil
-}
-
-// dropExtents lets go of memory past the end that is not mapped.
-func (d *memData) dropExtents() {
-	have := d.backed()
-	for i := len(d.extents) - 1; i >= 0 && !(i == 0 && len(d.mapped) > 0); i-- {
-		have -= int64(len(d.extents[i]))
-		if have < d.size {
-			break
-		}
-		d.extents[i] = nil
-		d.extents = d.extents[:i]
-	}
 }
 
 // release gives the space back after the last name and the last handle are gone.
@@ -267,20 +232,23 @@ func (d *memData) mapRange(size int64, writable bool) ([]byte, error) {
 			return nil, fmt.Errorf("page at %d: %w", hole*PageSize, ErrHole)
 		}
 	}
-	if int64(len(d.extents[0])) < size {
+	if int64(len(d.flat)) < size {
 		if len(d.mapped) > 0 {
 			return nil, fmt.Errorf("%d bytes while only %d can be mapped with the live mappings: %w",
-				size, len(d.extents[0]), ErrMapRange)
+				size, len(d.flat), ErrMapRange)
 		}
-		whole := make([]byte, 0, d.backed())
-		d.spans(0, d.backed(), func(piece []byte) { whole = append(whole, piece...) })
-		d.extents = [][]byte{whole}
+		d.flat, d.pages = make([]byte, roundUp(d.size)), extend(d.pages, pagesIn(d.size))
+		for number, page := range d.pages[:pagesIn(d.size)] {
+			if d.pages[number] = (*memPage)(d.flat[number*PageSize:]); page != nil {
+				copyUnseen(d.pages[number][:], page[:])
+			}
+		}
 	}
 	if d.mapped == nil {
 		d.mapped = make(map[int64]int)
 	}
 	d.mapped[size]++
-	return d.extents[0][:size:size], nil
+	return d.flat[:size:size], nil
 }
 
 // unmapRange undoes mapRange. After the last mapping of a small file its memory is poisoned; the content
@@ -294,8 +262,11 @@ func (d *memData) unmapRange(size int64) {
 	if len(d.mapped) > 0 {
 		return
 	}
-	if old := d.extents[0]; len(old) <= poisonLimit {
-		d.extents[0] = bytes.Clone(old)
+	if old := d.flat; len(old) <= poisonLimit {
+		d.flat = nil
+		for number := range pagesIn(int64(len(old))) {
+			d.pages = setPage(d.pages, number, d.pages[number])
+		}
 		for n := copy(old, []byte{poisonByte}); n < len(old); { // a loop over bytes is slow under the race detector
 			n += copy(old[n:], old[:n])
 		}
@@ -351,45 +322,53 @@ func (d *memData) persist(off, n int64) bool {
 		inPage := off - number*PageSize
 		part := min(PageSize-inPage, end-off)
 		old := pageOf(d.durable, number)
-		fresh := old
+		if samePage(old, pageOf(d.pages, number)) && d.unwritten[number] == nil {
+			off += part
+			continue
+		}
+		fresh := *old
 		d.peek(fresh[inPage:inPage+part], off)
 		if d.unwritten[number] != nil && !d.countsAsClean(number) {
 			fresh = d.cached(number) // dirty again, so it is written whole
 			delete(d.unwritten, number)
 		}
-		if fresh != old && !d.countsAsClean(number) {
+		if fresh != *old && !d.countsAsClean(number) {
 			changed = true
-			d.durable = setPage(d.durable, number, fresh)
+			d.durable = setPage(d.durable, number, &fresh)
 		}
 		off += part
 	}
 	return changed
 }
 
-// pageOf reads an image.
-func pageOf(pages []*memPage, number int64) memPage {
+// pageOf returns a page of an image for reading.
+func pageOf(pages []*memPage, number int64) *memPage {
 	if number < int64(len(pages)) && pages[number] != nil {
-		return *pages[number]
+		return pages[number]
 	}
-	return memPage{}
+	return &zeroPage
 }
 
-// setPage changes an image in place and returns it.
-func setPage(pages []*memPage, number int64, page memPage) []*memPage {
-	for int64(len(pages)) <= number {
-		pages = append(pages, nil)
-	}
-	pages[number] = nil
-	if page != (memPage{}) {
-		pages[number] = &page
+// setPage puts a copy of a page into an image, and returns that.
+func setPage(pages []*memPage, number int64, page *memPage) []*memPage {
+	pages = extend(pages, number+1)
+	if pages[number] = nil; !samePage(page, &zeroPage) {
+		pages[number] = new(*page)
 	}
 	return pages
 }
+
+// samePage compares without the race detector looking, for the reason that peek gives.
+//
+//go:norace
+func samePage(a, b *memPage) bool { return a == b || *a == *b }
 
 // peek copies volatile bytes without the race detector looking, because the kernel's own reads in msync,
 // fdatasync and write-back are not seen by it either: a flush of bytes that were published may run while
 // other bytes of the same page are being stored. What is torn by that is torn on a disk as well.
 func (d *memData) peek(dst []byte, off int64) {
-	done := 0
-	d.spans(off, int64(len(dst)), func(piece []byte) { done += copyUnseen(dst[done:], piece) })
+	for len(dst) > 0 {
+		n := copyUnseen(dst, pageOf(d.pages, off/PageSize)[off%PageSize:])
+		dst, off = dst[n:], off+int64(n)
+	}
 }

@@ -35,7 +35,7 @@ func (m *MemFS) syncFault(name string, d *memData, off, n int64) error {
 		d.unwritten = make(map[int64]*memPage)
 	}
 	for number := off / PageSize; number < pagesIn(min(off+n, d.size)); number++ {
-		if page := d.cached(number); page != pageOf(d.durable, number) {
+		if page := d.cached(number); page != *pageOf(d.durable, number) {
 			d.unwritten[number] = new(page)
 		}
 	}
@@ -95,7 +95,7 @@ func (m *MemFS) Corrupt(name string, off, n int64, change func(b []byte)) error 
 	b := make([]byte, n)
 	d.peek(b, off)
 	change(b)
-	d.spans(off, n, func(piece []byte) { b = b[copyUnseen(piece, b):] })
+	d.poke(b, off)
 	d.persist(off, n)
 	return nil
 }

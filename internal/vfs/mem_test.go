@@ -52,7 +52,7 @@ func TestMemMappingsAndFileShareBytes(t *testing.T) {
 	m := NewMem()
 	f, err := m.Create("/f")
 	require.NoError(t, err)
-	for i := range int64(5) { // several extents, so that Map has to join them
+	for i := range int64(5) { // several pages, so that Map has to join them
 		_, err = f.WriteAt([]byte{byte(i + 1)}, i*3*PageSize)
 		require.NoError(t, err)
 	}
