@@ -5,9 +5,11 @@ import (
 	"math"
 
 	"skylark/broker/internal/clients"
+	"skylark/broker/internal/refusal"
 	"skylark/broker/internal/stale"
 	"skylark/broker/pop"
 	"skylark/codec"
+	"skylark/internal/shared/queuestart"
 	"skylark/store"
 )
 
@@ -117,8 +119,12 @@ func (q *Pull) placeLite() (outcome pullOutcome, done bool) {
 		}), true
 	} else if !q.MayWait {
 		return pullWouldWait, true
-	} else if svc.o.Store.StoreTimeOf(topic, id, at-1) >= since {
-		at = svc.o.Store.OffsetByTime(topic, id, since, store.BoundaryLower)
+	} else if queuestart.StoredBy(svc.o.Store, topic, id, at-1) >= since {
+		var err error
+		if at, err = queuestart.Since(svc.o.Store, topic, id, since); err != nil {
+			_, outcome = q.refuseWith(refusal.Wrap(codec.RespSystemError, err))
+			return outcome, true
+		}
 	}
 	return q.moveTo(place(at), store.GetNoMatchedMessage), true
 }

@@ -11,6 +11,7 @@ import (
 	"skylark/broker/internal/stale"
 	"skylark/broker/statictopic"
 	"skylark/codec"
+	"skylark/internal/shared/queuestart"
 	"skylark/store"
 )
 
@@ -145,7 +146,7 @@ func (q *Pull) beginBroadcast(starts *clients.Starts, members *conn.Consumers) (
 	} else if !q.MayWait {
 		return pullWouldWait, true
 	}
-	since, lastSkipped := never, st.StoreTimeOf(topic, id, pull.From-1)
+	since, lastSkipped := never, queuestart.StoredBy(st, topic, id, pull.From-1)
 	if lastSkipped >= pull.Horizon || q.relayed() || q.svc.o.Stale.IdleSince(q.reader()) != 0 {
 		if since, outcome, done = q.reportedStart(pull, id); done {
 			return outcome, true
@@ -156,7 +157,12 @@ func (q *Pull) beginBroadcast(starts *clients.Starts, members *conn.Consumers) (
 	}
 	start := q.Header.QueueOffset
 	if lastSkipped >= since {
-		start = min(start, max(st.OffsetByTime(topic, id, since, store.BoundaryLower), 0))
+		owed, err := queuestart.Since(st, topic, id, since)
+		if err != nil {
+			_, outcome = q.refuseWith(refusal.Wrap(codec.RespSystemError, err))
+			return outcome, true
+		}
+		start = min(start, max(owed, 0))
 	}
 	// After a read from the noted end, a repeated pull would look like the next one. Push consumers are known to follow.
 	if start < q.Header.QueueOffset || start < q.requested && clients.Reported(q.Conn, group, topic).Started > 0 {

@@ -12,8 +12,8 @@ import (
 	"skylark/internal/chans"
 	"skylark/internal/lightname"
 	"skylark/internal/shared/insight"
+	"skylark/internal/shared/queuestart"
 	"skylark/internal/shared/tablesync"
-	"skylark/store"
 )
 
 // All queues of a broker are new to a group that has begun while the broker was out of the routes. Producers may find them
@@ -43,7 +43,8 @@ func (svc *Service) OwedFrom(group, name string, id int32) (at codec.QueueOffset
 	if since == 0 {
 		return 0, false
 	}
-	return svc.o.Store.OffsetByTime(name, id, since, store.BoundaryLower), true
+	at, _ = queuestart.Since(svc.o.Store, name, id, since) // an earlier offset skips nothing
+	return at, true
 }
 
 // Forget is told that a group was deleted with its offsets.

@@ -166,7 +166,8 @@ type restarted struct {
 	keptFile bool // it has an offset in queue 0 of broker-a
 }
 
-func (c restarted) read(f *fleet, b *Instance) (got []string) {
+// read calls the next of its remedies after a pull that fails.
+func (c restarted) read(f *fleet, b *Instance, remedies ...func()) (got []string) {
 	p, data, created := b.Dial(), Consumer(f, "all", time.Now().UnixMilli(), "T *"), time.Now().UnixMilli()
 	defer p.Close()
 	data.MessageModel, data.ConsumeType = body.Broadcasting, c.kind
@@ -193,6 +194,11 @@ func (c restarted) read(f *fleet, b *Instance) (got []string) {
 				h.SysFlag |= codec.PullFlagLitePull
 			}
 		})))
+		if answer.Code == codec.RespSystemError && len(remedies) > 0 {
+			remedies[0]()
+			remedies = remedies[1:]
+			continue
+		}
 		if got, at = append(got, Bodies(f, answer)...), h.NextBeginOffset; answer.Code == codec.RespPullNotFound {
 			return got
 		}

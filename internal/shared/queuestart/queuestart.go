@@ -1,7 +1,9 @@
-// Package queuestart decides where a consumer group without an offset begins a queue, for pulls and pops alike.
+// Package queuestart decides where a consumer without an offset begins a queue, for pulls and pops alike.
 package queuestart
 
 import (
+	"sort"
+
 	"skylark/codec"
 	"skylark/store"
 )
@@ -13,4 +15,30 @@ func IsNew(first []store.QueueEntry, joined, logStart codec.PhyOffset) bool {
 		return first[0].PhyOffset >= joined
 	}
 	return joined == 0 || joined < logStart
+}
+
+// StoredBy is StoreTimeOf, but gives a message that an archive cannot serve now the time at which the log begins.
+func StoredBy(st *store.MessageStore, topic string, id int32, at codec.QueueOffset) int64 {
+	millis := st.StoreTimeOf(topic, id, at)
+	if millis < 0 && at >= st.MinOffset(topic, id) && at < st.MaxOffset(topic, id) {
+		return st.StoreTimeAfter(0)
+	}
+	return millis
+}
+
+// Since returns the first message from a time in ms on. It does without an archive that is down if the log is older than
+// that time. With an error, the offset may be too early. It may wait for the disk.
+func Since(st *store.MessageStore, topic string, id int32, millis int64) (codec.QueueOffset, error) {
+	at, err := st.SearchByTime(topic, id, millis, store.BoundaryLower)
+	if err == nil {
+		return at, nil
+	}
+	archived := sort.Search(int(st.MaxOffset(topic, id)-at), func(i int) bool {
+		e := st.QueueEntries(topic, id, at+codec.QueueOffset(i), 1)
+		return len(e) > 0 && e[0].PhyOffset >= st.MinPhyOffset()
+	})
+	if millis <= st.StoreTimeAfter(0) {
+		return at, err
+	}
+	return at + codec.QueueOffset(archived), nil
 }
