@@ -70,14 +70,18 @@ func (svc *Service) eachQueueOf(group, topic string, open unacked, ages bool, vi
 
 // hiddenQueues returns insight.Group.Hidden for one topic. A queue that is no longer written counts only if the group has
 // an offset there, since it may have been removed before the group began.
-func (svc *Service) hiddenQueues(group, topic string) (list []insight.Queue) {
+func (svc *Service) hiddenQueues(group, topic string, open unacked) (list []insight.Queue) {
 	t := svc.o.Topics.Get(topic)
 	for _, id := range svc.o.Store.Queues(topic) {
 		_, began := svc.o.Offsets.Query(group, topic, id)
 		if t == nil || id < t.Config.ReadQueueNums || !began && id >= t.Config.WriteQueueNums {
 			continue
 		}
-		if q := svc.progress(pop.GroupQueue{Topic: topic, Group: group, QueueID: id}, nil, true); q.Lag > 0 {
+		key, ordered := pop.GroupQueue{Topic: topic, Group: group, QueueID: id}, open
+		if !open[key].Ordered { // its open messages return through the retry topic
+			ordered = nil
+		}
+		if q := svc.progress(key, ordered, true); q.Lag > 0 {
 			list = append(list, q)
 		}
 	}
@@ -175,8 +179,8 @@ func (svc *Service) InspectGroup(h *insight.GroupHeader) (*insight.Group, error)
 		u := configured.ReceiveLimit.Usage()
 		g.Config, g.Limit, g.Held, g.Waiting = &configured.Config, u.PerSecond, u.Held, u.Waiting
 	}
-	expiry, keysLeft := svc.Expiries(), maxBlockedKeys
-	svc.EachQueue(h.Group, svc.Unacked(h.Group, h.From), func(q insight.Queue) {
+	expiry, keysLeft, open := svc.Expiries(), maxBlockedKeys, svc.Unacked(h.Group, h.From)
+	svc.EachQueue(h.Group, open, func(q insight.Queue) {
 		last := svc.o.Offsets.LastPull(h.Group, q.Topic, q.ID)
 		q.Owner, q.Expiry = clientIDs[last.Conn], expiry(q)
 		q.PassedOver = svc.o.PassedOver.Of(pop.GroupQueue{Topic: q.Topic, Group: h.Group, QueueID: q.ID}, h.From)
@@ -187,6 +191,7 @@ func (svc *Service) InspectGroup(h *insight.GroupHeader) (*insight.Group, error)
 		}
 		if g.Queues = append(g.Queues, q); q.ID == 0 {
 			svc.inspectTopic(g, h.Group, q.Topic, last.Filter)
+			g.Hidden = append(g.Hidden, svc.hiddenQueues(h.Group, q.Topic, open)...)
 		}
 	})
 	return g, nil
@@ -215,7 +220,6 @@ func (svc *Service) inspectTopic(g *insight.Group, group, topic string, lastPull
 	if len(filters) > 1 {
 		g.Variants[topic] = filters
 	}
-	g.Hidden = append(g.Hidden, svc.hiddenQueues(group, topic)...)
 	g.InRate += svc.o.Stats.TPS(stats.TopicPutNums, topic)
 	g.Rate += svc.o.Stats.GroupTPS(group, topic)
 	if v, ok := svc.o.Stats.View(stats.SendBackNums, topic+codec.TopicGroupSeparator+group); ok {

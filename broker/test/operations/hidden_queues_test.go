@@ -59,6 +59,20 @@ func TestDiagnosisShowsAQueueThatWasRemovedUnread(t *testing.T) {
 	})
 }
 
+func TestHiddenQueueLeavesOutOrderedAcks(t *testing.T) {
+	for _, scope := range []string{"queue", "key"} {
+		threeMessages(t, func(f *fleet) {
+			f.a.SetOrderScope(scope)
+			f.a.MustSend("T", 1, codec.PropShardingKey+"\x01other", "acknowledged")
+			Elapse(time.Second)
+			got, _ := PopAnswer(f, f.a.PopAs("g", "T", InOrder, func(h *codec.PopMessageRequestHeader) { h.QueueID = 1 }))
+			f.a.MustAck(got[3])
+			f.a.CreateTopic("T", 1, 6)
+			require.Equal(f, []string{"hidden-queue: 3 messages in queue 1 of T on broker-a"}, f.findings())
+		})
+	}
+}
+
 func TestDiagnosisNamesAPoppedMessageThatStaysOpen(t *testing.T) {
 	someMessages(t, 30, func(f *fleet) {
 		for i, m := range f.a.PopN("T", 30, time.Hour) {
