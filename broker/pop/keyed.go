@@ -110,7 +110,8 @@ func (s *Service) changeKeyed(t *table, q *queue, c *keyorder.Change) (end codec
 	}
 	d.setKeyed(d.keyed.Apply(c, put.PhyOffset, s.steady()+c.Millis))
 	if d.keyed.Floor() != floor && s.standsAt(q.queueKey, floor) {
-		s.setOffset(q.queueKey, d.keyed.Floor())
+		q.own = d.keyed.Floor()
+		s.setOffset(q.queueKey, q.own)
 	}
 	return put.EndOffset, nil
 }

@@ -13,7 +13,7 @@ import (
 type note struct {
 	kind noteKind
 	queueKey
-	// The group's offset moves from one to the other. from is -1 if it had none.
+	// The group's offset moves from one to the other. from is -1 if it had none, or if no pop has moved it.
 	from, to codec.QueueOffset
 	detail   []byte
 }
@@ -65,6 +65,15 @@ func (s *Service) applyNote(t *table, r *logRecord) error {
 
 // noteProgress is putProgress for a move that nobody is told of. After an error, the next call records it.
 func (s *Service) noteProgress(q *queue) { _, _ = s.putProgress(q, nil) }
+
+// noteForeignCommit records an offset that a pull consumer or a tool may have set. If a crash lost that, the records of the
+// following pops would not begin at the saved offset. Called with q.mu.
+func (s *Service) noteForeignCommit(q *queue) {
+	if at := s.committed(q.queueKey); at > q.own {
+		q.unnoted, q.noted, q.own = true, -1, at
+		s.noteProgress(q)
+	}
+}
 
 // putProgress records that a group's offset has moved without a check point, so that a start after a crash can follow.
 // Where requests wait for state records, those do that. It returns the end of the note, or 0. Called with q.mu.

@@ -240,6 +240,9 @@ func (s *Service) popQueue(resp *Response, set *Settings, topic string, queueID 
 		s.activate(q)
 		return
 	}
+	if at > q.own && at < end && req.Lite == nil {
+		s.noteForeignCommit(q)
+	}
 	if req.Order && !keyed && s.order.blocked(req.AttemptID, q.queueKey, req.Invisible) {
 		return // its rest wakes nobody: nobody can have it
 	}

@@ -34,6 +34,8 @@ type queue struct {
 	// unnoted means that the offset has moved on from noted, and no record says so.
 	unnoted bool
 	noted   codec.QueueOffset
+	// own is the offset that pops have set or noted last, or -1.
+	own codec.QueueOffset
 	// ackedAhead means that the log or the order file may show acks beyond the offset.
 	ackedAhead bool
 }
@@ -61,7 +63,7 @@ func (s *Service) queue(k queueKey) *queue {
 	defer s.mu.Unlock()
 	q := s.queues[k]
 	if q == nil {
-		q = &queue{queueKey: k, next: -1, ackedAhead: true}
+		q = &queue{queueKey: k, next: -1, own: -1, ackedAhead: true}
 		s.queues[k] = q
 	}
 	q.used.Store(s.steady())
@@ -165,6 +167,7 @@ func (s *Service) commit(q *queue, at codec.QueueOffset) {
 		q.unnoted, q.noted = true, old
 		s.activate(q)
 	}
+	q.own = at
 	s.setOffset(q.queueKey, at)
 }
 

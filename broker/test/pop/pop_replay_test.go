@@ -242,3 +242,26 @@ func TestLiteSeekIsDurableWithoutWritingTheOrderFile(t *testing.T) {
 		}
 	}
 }
+
+func TestAcksSurviveAKillThatLosesTheCommitBeforeThem(t *testing.T) {
+	for _, scope := range []string{"", "queue", "key"} {
+		for _, poppedBefore := range []bool{false, true} {
+			t.Run(fmt.Sprint(scope, "/", poppedBefore), func(t *testing.T) {
+				withOrderByKey(t, "", func(t *testing.T, b *Instance) {
+					take := func(most int) []Popped { return b.PopN("T", most, time.Minute) }
+					if scope != "" {
+						b.SetOrderScope(scope)
+						take = func(most int) []Popped { return b.PopOrdered("", most) }
+					}
+					if b.SendKeyed("a:0", "b:1", "c:2", "d:3"); poppedBefore {
+						ackEach(b, take(1))
+					}
+					b.Commit("g", "T", 0, 2)
+					ackEach(b, take(1))
+					b = b.Kill()
+					require.Equal(t, []string{"3"}, PopTexts(take(32)))
+				})
+			})
+		}
+	}
+}
