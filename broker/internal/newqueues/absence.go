@@ -104,10 +104,14 @@ func (svc *Service) awaitGroupsOf(addr string) error {
 	return nil
 }
 
-// hasArrived reports whether no queue is left in which a group lacks an offset.
+// hasArrived reports whether no queue is left in which a group lacks an offset. A hidden queue may return.
 func (svc *Service) hasArrived(s stale.Subscriber) bool {
 	t := svc.o.Topics.Get(s.Topic)
-	return t == nil || !slices.ContainsFunc(Range(0, t.Config.ReadQueueNums), func(id int32) bool {
+	return t == nil || !svc.lacksOffset(s, append(Range(0, t.Config.ReadQueueNums), svc.o.Store.Queues(s.Topic)...))
+}
+
+func (svc *Service) lacksOffset(s stale.Subscriber, ids []int32) bool {
+	return slices.ContainsFunc(ids, func(id int32) bool {
 		_, ok := svc.o.Offsets.Query(s.Group, s.Topic, id)
 		return !ok
 	})

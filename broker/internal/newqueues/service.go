@@ -205,11 +205,32 @@ func (svc *Service) firstStoreTime(name string) int64 {
 }
 
 // Adding is told of a topic's further queues before they are stored, so that no crash leaves them without their readers.
-// Groups that commit need nothing, because they have offsets here. It may wait for the disk.
+// It may wait for the disk.
 func (svc *Service) Adding(name string, ids []int32) {
 	if len(ids) > 0 {
 		svc.owe(svc.o.Roster.List(name), ids, svc.o.Clock.Millis())
+		svc.awaitInHidden(name, ids)
 	}
+}
+
+// awaitInHidden records the groups that have begun a topic while some queues were hidden. Such a queue's first message
+// is older than they are, so they would not take it for new.
+func (svc *Service) awaitInHidden(name string, ids []int32) {
+	t, since := svc.o.Topics.Get(name), svc.o.Clock.Millis()
+	used := slices.DeleteFunc(slices.Clone(ids), func(id int32) bool { return svc.o.Store.MaxOffset(name, id) == 0 })
+	if len(used) == 0 || t == nil || !svc.isOrdinary(name) || svc.o.Statics.Get(name) != nil {
+		return
+	} else if used[0] < t.Config.WriteQueueNums { // any of its messages may have come after a group began
+		since = 1
+	}
+	var list []stale.Subscriber
+	for _, group := range svc.o.Offsets.GroupsOf(name) {
+		if s := (stale.Subscriber{Group: group, Topic: name}); svc.lacksOffset(s, used) {
+			list = append(list, s)
+		}
+	}
+	svc.o.Stale.Await(since, list)
+	svc.o.Stale.Save()
 }
 
 // owe records that the broadcasting consumers among some readers have got nothing from some queues since a time in ms.

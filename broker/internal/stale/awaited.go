@@ -7,6 +7,7 @@ import (
 
 // A clustering group that begins a topic while this broker is out of the routes comes here later than the producers. The
 // table keeps the time of the broker's return, until the group has its offsets here. It keeps maxIdle of these entries too.
+// The same goes for a group that begins while a queue is hidden.
 const awaitedPrefix = broadcasters + "-awaited "
 
 // Subscriber is a clustering group in one topic.

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	. "skylark/broker/internal/brokertest"
@@ -162,4 +163,34 @@ func TestDeletedGroupIsOwedNothingOfABrokerThatWasAway(t *testing.T) {
 		f.must("group delete", "group=deleted")
 		require.Empty(f, beginPulling(f, "deleted", 0, true))
 	})
+}
+
+func TestGroupThatBeginsWhileAQueueIsHiddenMissesNothingThere(t *testing.T) {
+	for name, c := range map[string]struct {
+		before, after string
+		want          []string
+	}{
+		"removed":       {"writeQueues=1", "queues=2", []string{"m0", "m1", "m2"}},
+		"written first": {"writeQueues=1", "writeQueues=2", []string{"m0", "m1", "m2"}},
+		"still written": {"writeQueues=2", "", []string{"old", "old", "m0", "m1", "m2"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withOldTopic(t, func(f *fleet) {
+				f.b.CreateTopic("T", 1, 6)
+				f.must("topic update", "topic=T brokers=broker-b "+c.before)
+				f.b.CreateGroup("pulls", nil)
+				beginPulling(f, "pulls", 0, true)
+				beginPopping(f, "pops", 0)
+				if c.after != "" {
+					f.must("topic update", "topic=T brokers=broker-b "+c.after)
+				}
+				f.b.SendN("T", 1, 3)
+				Elapse(15 * time.Second)
+				f.b.CreateTopic("T", 2, 6)
+				assert.Equal(f, c.want, beginPulling(f, "pulls", 1, true))
+				assert.Equal(f, c.want, beginPopping(f, "pops", 1))
+				assert.Empty(f, beginPulling(f, "late", 1, true))
+			})
+		})
+	}
 }
