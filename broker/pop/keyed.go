@@ -220,7 +220,7 @@ func (s *Service) outlivesLog(k *keyorder.Queue) bool {
 	return k.Len() > 0 && k.Origin < first && s.leads()
 }
 
-// restateKeyed records the unfinished messages again, since an archive keeps them for longer than their notes. After an error,
+// restateKeyed records the unfinished messages again, since an archive keeps them longer than their notes. After an error,
 // the next turn starts over. Called with q.mu.
 func (s *Service) restateKeyed(t *table, q *queue) {
 	t.withKeyed(q.queueKey, func(k *keyorder.Queue) {

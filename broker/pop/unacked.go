@@ -16,7 +16,7 @@ type Unacked struct {
 	Count       int64
 	First, Last codec.QueueOffset
 	Ordered     bool
-	// AckedAhead counts the stored messages of an ordered queue that are acknowledged although the group's offset is before them.
+	// AckedAhead counts the stored messages of an ordered queue that are acknowledged beyond the group's offset.
 	AckedAhead int64
 	// ByKey is set, in place of AckedAhead, if the queue is ordered by key. Count may be 0 then.
 	ByKey *KeyOrder

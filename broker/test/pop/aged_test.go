@@ -41,7 +41,8 @@ func TestResetRecoversThePassedOverMessagesThatAreLeft(t *testing.T) {
 }
 
 func TestPopsOfArchivedMessagesSurviveKills(t *testing.T) {
-	for attributes, conf := range map[string]string{"": TieredConf, "+reserve.time=1000": "", "+cleanup.policy=COMPACTION": ""} {
+	for attributes, conf := range map[string]string{"": TieredConf, "+reserve.time=1000": "",
+		"+cleanup.policy=COMPACTION": ""} {
 		t.Run(attributes, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				b, _ := StartWaiting(t, ExpiringConf+conf)

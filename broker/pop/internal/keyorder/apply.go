@@ -105,7 +105,7 @@ func (q *Queue) Apply(c *Change, p codec.PhyOffset, visible int64) *Queue {
 	return q
 }
 
-// Restate returns changes of up to n messages each, from which a new replica learns the unfinished messages as held ones. In a
+// Restate returns changes of up to n messages, from which a new replica learns the unfinished messages as held ones. In a
 // Queue that has them, they only move Origin. The caller sets Previous.
 func (q *Queue) Restate(n int) (changes []Change) {
 	c := Change{Op: Add, From: q.Floor()}
