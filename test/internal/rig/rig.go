@@ -62,9 +62,10 @@ func FindBinary(work string) (string, error) {
 	return bin, Build(bin)
 }
 
-// Build builds the binary from the sources. Without PGO it shares the build cache with the tests.
+// Build builds the binary from the sources. Without PGO, and with the Makefile's tag, it finds its packages compiled.
 func Build(bin string) error {
-	build := exec.Command("go", "build", "-pgo=off", "-ldflags=-s -checklinkname=0", "-o", bin, "skylark/cmd/skylark")
+	build := exec.Command("go", "build", "-pgo=off", "-tags=iouring", "-ldflags=-s -checklinkname=0", "-o", bin,
+		"skylark/cmd/skylark")
 	if out, err := build.CombinedOutput(); err != nil {
 		return fmt.Errorf("go build: %w: %s", err, out)
 	}
