@@ -1,9 +1,12 @@
 package newqueues
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
+	"time"
 
 	"skylark/broker/internal/stale"
 	"skylark/client"
@@ -18,13 +21,16 @@ import (
 
 // All queues of a broker are new to a group that has begun while the broker was out of the routes. Producers may find them
 // first, so the group must start where they ended at the broker's return. No offset is committed for it: only its consumers
-// know whether they start at the end at all.
+// know whether they start at the end at all. Until the other brokers have named these groups, every group counts as one.
+
+// settleTime is how long a group that has just got a route without this broker may need to get an offset on another.
+const settleTime = 30 * time.Second
 
 // absence is a time in which consumers could not find this master.
 type absence struct {
-	since int64           // ms; the groups that began meanwhile are owed the messages from then on
-	until int64           // ms; the other brokers are not asked after it
-	asked map[string]bool // the brokers that have answered
+	since    int64 // ms; the groups that began meanwhile are owed the messages from then on
+	ended    time.Time
+	answered map[string]bool // has each other broker of this cluster that was listed since
 }
 
 // Returned is told that consumers can find this broker, and may have been unable to since a time in ms. It does not wait.
@@ -40,8 +46,10 @@ func (svc *Service) Returned(since int64) {
 // OwedFrom returns where a group without an offset begins a queue in place of its end. It may wait for the disk.
 func (svc *Service) OwedFrom(group, name string, id int32) (at codec.QueueOffset, ok bool) {
 	since := svc.o.Stale.AwaitedSince(stale.Subscriber{Group: group, Topic: name})
-	if since == 0 {
-		return 0, false
+	if since == 0 { // a younger topic has no group that began during the absence
+		if since = svc.o.Stale.AwaitedSince(stale.Everyone); since == 0 || svc.firstStoreTime(name) >= since {
+			return 0, false
+		}
 	}
 	at, _ = queuestart.Since(svc.o.Store, name, id, since) // an earlier offset skips nothing
 	return at, true
@@ -53,35 +61,66 @@ func (svc *Service) Forget(group string) {
 	svc.o.Stale.Save()
 }
 
-// updateAbsence begins an absence unless since is 0. It includes the last one if a question is still unanswered.
+// updateAbsence notes an absence unless since is 0. It includes an earlier one that a broker has not answered for.
 func (svc *Service) updateAbsence(since int64) {
-	now := svc.o.Clock.Millis()
-	if svc.absence != nil && now >= svc.absence.until {
+	now := svc.o.Clock.Now()
+	if since != 0 && (svc.o.Stale.Awaits(stale.Everyone) || svc.hasMessagesBefore(since)) { // else all its topics are new
+		since = max(since, svc.o.Clock.Millis()-newFor.Milliseconds())
+		svc.absence = &absence{min(since, cmp.Or(svc.o.Stale.AwaitedSince(stale.Everyone), since)), now, map[string]bool{}}
+	} else if svc.absence != nil && now.Sub(svc.absence.ended) >= newFor {
 		svc.absence = nil
-	}
-	if since != 0 {
-		if svc.absence != nil && svc.failing {
-			since = min(since, svc.absence.since)
-		}
-		svc.absence = &absence{since, now + newFor.Milliseconds(), map[string]bool{}}
+		svc.stopAwaitingEveryone()
 	}
 }
 
-// askAfterAbsence asks each other broker of this cluster once, including those that return later.
+func (svc *Service) hasMessagesBefore(millis int64) bool {
+	for name := range svc.o.Store.UnsortedTopics() {
+		if svc.isOrdinary(name) && svc.firstStoreTime(name) < millis {
+			return true
+		}
+	}
+	return false
+}
+
+func (svc *Service) stopAwaitingEveryone() {
+	if svc.o.Stale.Awaits(stale.Everyone) && !svc.o.Self.IsSlave() {
+		svc.Forget(stale.Everyone.Group)
+	}
+}
+
+// askAfterAbsence asks each other broker of this cluster once after settleTime, including those that return later.
 func (svc *Service) askAfterAbsence(brokers map[string]*body.BrokerData) (failure error) {
+	a := svc.absence
+	settled := svc.o.Clock.Now().Sub(a.ended) >= settleTime
 	for name, d := range brokers {
-		if svc.absence.asked[name] || d.Cluster != svc.o.Config.Broker().BrokerClusterName || len(d.BrokerAddrs) == 0 {
+		if a.answered[name] || d.Cluster != svc.o.Config.Broker().BrokerClusterName || len(d.BrokerAddrs) == 0 {
 			continue
 		}
-		err := svc.awaitGroupsOf(bestAddr(d))
-		if svc.absence.asked[name] = err == nil || client.IsResponse(err, codec.RespNoPermission); err != nil {
-			failure = fmt.Errorf("%s: %w", name, err)
+		if a.answered[name] = false; settled {
+			err := svc.awaitGroupsOf(bestAddr(d))
+			if a.answered[name] = err == nil || client.IsResponse(err, codec.RespNoPermission); err != nil {
+				failure = fmt.Errorf("%s: %w", name, err)
+			}
 		}
+	}
+	switch unanswered := slices.Contains(slices.Collect(maps.Values(a.answered)), false); {
+	case unanswered && !settled: // a name server may have been away for long, which must not give new groups a long history
+		svc.await(max(a.since, svc.o.Clock.Millis()-2*settleTime.Milliseconds()), stale.Everyone)
+	case !unanswered && settled:
+		svc.stopAwaitingEveryone()
 	}
 	return failure
 }
 
-// awaitGroupsOf records the groups that have offsets in a topic on another broker, and none here.
+// await records that some subscribers are owed the messages from a time in ms on, unless they are owed earlier ones.
+func (svc *Service) await(since int64, list ...stale.Subscriber) {
+	if len(list) > 0 && !svc.o.Self.IsSlave() {
+		svc.o.Stale.Await(since, list)
+		svc.o.Stale.Save()
+	}
+}
+
+// awaitGroupsOf records the groups that have offsets in a topic on another broker, and lack some here.
 func (svc *Service) awaitGroupsOf(addr string) error {
 	ctx, cancel := context.WithTimeout(svc.o.Registrar.Context(), interval)
 	defer cancel()
@@ -92,22 +131,22 @@ func (svc *Service) awaitGroupsOf(addr string) error {
 	var list []stale.Subscriber
 	for key, offsets := range theirs.OffsetTable {
 		name, group, _ := lightname.SplitKey(key)
-		if len(offsets) > 0 && svc.isOrdinary(name) && svc.o.Writable(name) == nil && !insight.IsOwnGroup(group) &&
-			len(svc.o.Offsets.Offsets(group, name)) == 0 {
-			list = append(list, stale.Subscriber{Group: group, Topic: name})
+		if s := (stale.Subscriber{Group: group, Topic: name}); len(offsets) > 0 && svc.isOrdinary(name) &&
+			svc.o.Writable(name) == nil && !insight.IsOwnGroup(group) && !svc.hasArrived(s) {
+			list = append(list, s)
 		}
 	}
-	if len(list) > 0 && !svc.o.Self.IsSlave() {
-		svc.o.Stale.Await(svc.absence.since, list)
-		svc.o.Stale.Save()
-	}
+	svc.await(svc.absence.since, list...)
 	return nil
 }
 
 // hasArrived reports whether no queue is left in which a group lacks an offset. A hidden queue may return.
 func (svc *Service) hasArrived(s stale.Subscriber) bool {
 	t := svc.o.Topics.Get(s.Topic)
-	return t == nil || !svc.lacksOffset(s, append(Range(0, t.Config.ReadQueueNums), svc.o.Store.Queues(s.Topic)...))
+	if t == nil {
+		return s != stale.Everyone
+	}
+	return !svc.lacksOffset(s, append(Range(0, t.Config.ReadQueueNums), svc.o.Store.Queues(s.Topic)...))
 }
 
 func (svc *Service) lacksOffset(s stale.Subscriber, ids []int32) bool {

@@ -112,6 +112,7 @@ func (svc *Service) round(periodic bool) {
 	svc.mu.Unlock()
 	if svc.o.Self.IsSlave() || svc.o.Self.CheckTables() != nil || len(svc.o.Registrar.Servers()) == 0 {
 		svc.answered, svc.awaited, svc.brokers, svc.absence = nil, nil, nil, nil
+		svc.stopAwaitingEveryone()
 		return
 	}
 	svc.updateAbsence(absentSince)
@@ -229,8 +230,7 @@ func (svc *Service) awaitInHidden(name string, ids []int32) {
 			list = append(list, s)
 		}
 	}
-	svc.o.Stale.Await(since, list)
-	svc.o.Stale.Save()
+	svc.await(since, list...)
 }
 
 // owe records that the broadcasting consumers among some readers have got nothing from some queues since a time in ms.

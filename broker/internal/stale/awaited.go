@@ -15,8 +15,16 @@ type Subscriber struct{ Group, Topic string }
 
 func (s Subscriber) name() string { return awaitedPrefix + s.Group + " " + s.Topic }
 
+// Everyone stands for all groups and topics while the broker does not know yet which it must await.
+var Everyone Subscriber
+
 // AwaitedSince returns the time in ms from which a group is owed a topic's messages, or 0. It does not wait.
 func (t *Table) AwaitedSince(s Subscriber) int64 { return t.millisOf(s.name()) }
+
+// Awaits reports whether there is an entry for a subscriber or for Everyone. It does not wait.
+func (t *Table) Awaits(s Subscriber) bool {
+	return t.AwaitedSince(s) != 0 || t.AwaitedSince(Everyone) != 0
+}
 
 // Await sets the result of AwaitedSince for those that have none.
 func (t *Table) Await(since int64, list []Subscriber) {

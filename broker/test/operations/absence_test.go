@@ -67,7 +67,7 @@ var absences = map[string]func(f *fleet, meanwhile func()){
 		s, link := f.b.Setup, &cable{dial: f.b.Setup.Network.Dial}
 		s.Namesrv = client.DialerFunc(link.DialContext)
 		f.b = Start(f, s)
-		Elapse(time.Second)
+		Elapse(time.Minute)
 		link.setCut(true)
 		Elapse(time.Second)
 		meanwhile()
@@ -83,7 +83,7 @@ func withOldTopic(t *testing.T, test func(*fleet)) {
 			f.b.MustSend("T", i%2, "", "old")
 		}
 		f.later()
-		Elapse(time.Second)
+		Elapse(time.Minute)
 		test(f)
 	})
 }
@@ -138,7 +138,7 @@ func TestGroupThatBeginsWhileABrokerIsAwayMissesNothingThere(t *testing.T) {
 				away(f, func() { f.beginOnA("pulls", "pops", "from-first") })
 				f.b.SendN("T", 0, 3)
 				f.b.SendN("T", 1, 3)
-				Elapse(15 * time.Second)
+				Elapse(time.Minute)
 				f.beginOnA("late")
 				Elapse(15 * time.Second)
 				require.Empty(f, f.b.Offsets.GroupsOf("T"), "a group that may never come has no lag")
@@ -155,10 +155,52 @@ func TestGroupThatBeginsWhileABrokerIsAwayMissesNothingThere(t *testing.T) {
 	}
 }
 
+// Its consumers have a route without broker-b, but no offsets on broker-a yet when broker-b returns.
+func TestGroupThatBeginsAsABrokerReturnsMissesNothingThere(t *testing.T) {
+	for name, meanwhile := range map[string]func(*fleet){
+		"at once":             func(*fleet) {},
+		"later":               func(*fleet) { Elapse(2 * time.Minute) },
+		"after a kill":        func(f *fleet) { Elapse(time.Second); f.b = f.b.Kill(); Elapse(2 * time.Minute) },
+		"the other goes down": func(f *fleet) { f.a.HangUpAndStop(); Elapse(2 * time.Minute) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			withOldTopic(t, func(f *fleet) {
+				f.b = f.b.Restart()
+				Elapse(time.Second)
+				f.beginOnA("pulls", "pops")
+				f.b.SendN("T", 0, 3)
+				meanwhile(f)
+				require.Equal(f, []string{"m0", "m1", "m2"}, beginPulling(f, "pulls", 0, true))
+				require.Equal(f, []string{"m0", "m1", "m2"}, beginPopping(f, "pops", 0))
+			})
+		})
+	}
+}
+
+func TestNewGroupStartsAtTheEndRightAfterTheOnlyBrokerReturns(t *testing.T) {
+	withOldTopic(t, func(f *fleet) {
+		f.a.HangUpAndStop()
+		f.b = f.b.Restart()
+		Elapse(time.Second)
+		f.b.SendN("T", 0, 3)
+		require.Empty(f, beginPulling(f, "new", 0, true))
+	})
+}
+
+func TestNewGroupStartsAtTheEndRightAfterTheFirstStart(t *testing.T) {
+	twoBrokers(t, ExpiringConf+"mappedFileSizeCommitLog=65536\n", func(f *fleet) {
+		f.b.CreateTopic("T", 1, 6)
+		f.b.MustSend("T", 0, "", "gone")
+		f.b.RollAndExpire()
+		f.b.SendN("T", 0, 3)
+		require.Empty(f, beginPulling(f, "new", 0, true))
+	})
+}
+
 func TestDeletedGroupIsOwedNothingOfABrokerThatWasAway(t *testing.T) {
 	withOldTopic(t, func(f *fleet) {
 		absences["restart"](f, func() { f.beginOnA("deleted") })
-		Elapse(time.Second)
+		Elapse(time.Minute)
 		f.b.SendN("T", 0, 3)
 		f.must("group delete", "group=deleted")
 		require.Empty(f, beginPulling(f, "deleted", 0, true))
