@@ -50,12 +50,15 @@ func (s *Service) Unacked(group string, from codec.QueueOffset) map[GroupQueue]U
 	ahead := map[queueKey][]int64{}
 	s.order.each(func(k queueKey, o *orderInfo) {
 		q := GroupQueue{k.topic, k.group, k.queueID}
-		if _, unordered := out[q]; unordered || group != "" && k.group != group { // the group has changed its kind
+		u, changed := out[q] // the group has changed its kind
+		if u.ByKey != nil || group != "" && k.group != group {
 			return
 		}
 		committed, _ := s.o.Offsets.Query(k.group, k.topic, k.queueID)
 		for _, at := range o.openFrom(committed) {
-			add(q, at, true)
+			if !changed {
+				add(q, at, true)
+			}
 		}
 		if acked := o.ackedFrom(committed); len(acked) > 0 {
 			ahead[k] = acked
@@ -65,9 +68,12 @@ func (s *Service) Unacked(group string, from codec.QueueOffset) map[GroupQueue]U
 		q, first := GroupQueue{k.topic, k.group, k.queueID}, max(s.committed(k), s.o.Store.MinOffset(k.topic, k.queueID))
 		u, ok := out[q]
 		if !ok {
-			u.First, u.Last = first, first-1
+			u.Ordered, u.First, u.Last = true, first, first-1
+		} else if !u.Ordered { // buffered pops may be ahead of the offset
+			next, _ := s.Position(k.topic, k.group, k.queueID)
+			first = max(first, next)
 		}
-		u.Ordered, u.AckedAhead = true, s.countStored(k, acked, first)
+		u.AckedAhead = s.countStored(k, acked, max(first, from))
 		out[q] = u
 	}
 	return out

@@ -257,8 +257,8 @@ func (s *Session) position(ctx context.Context, m *Message, group string) (Deliv
 		return Delivery{State: Unknown, Detail: "the group broadcasts, or no longer reads this queue"}, err
 	}
 	q, online := g.Queues[i], len(members.ConnectionSet) > 0
-	switch finished := m.Offset < q.Committed || q.ByKey != nil && m.Offset < q.Delivered; {
-	case q.FirstUnacked != nil && *q.FirstUnacked == m.Offset:
+	switch finished := m.Offset < q.Committed || q.AckedAhead || q.ByKey != nil && m.Offset < q.Delivered; {
+	case q.FirstUnacked != nil && *q.FirstUnacked == m.Offset && !q.AckedAhead:
 		return Delivery{State: InFlight, Detail: "received and not acknowledged"}, err
 	case q.ByKey != nil && q.ByKey.FirstHeld == m.Offset:
 		return Delivery{State: Waiting, Detail: "for the earlier messages of its key, or for a consumer"}, err

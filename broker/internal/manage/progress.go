@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"sync"
 
 	"skylark/broker/conn"
 	"skylark/broker/internal/refusal"
@@ -121,7 +122,7 @@ func (svc *Service) progress(key pop.GroupQueue, open unacked, ages bool) insigh
 		if u.Ordered { // the offset waits for the acks
 			q.Delivered, q.Lag = min(max(q.Delivered, u.Last+1), q.End), max(q.Lag-u.AckedAhead, 0)
 		} else {
-			q.Lag += u.Count
+			q.Lag = max(q.Lag-u.AckedAhead, 0) + u.Count
 		}
 		oldest = min(oldest, u.First)
 	}
@@ -180,10 +181,13 @@ func (svc *Service) InspectGroup(h *insight.GroupHeader) (*insight.Group, error)
 		g.Config, g.Limit, g.Held, g.Waiting = &configured.Config, u.PerSecond, u.Held, u.Waiting
 	}
 	expiry, keysLeft, open := svc.Expiries(), maxBlockedKeys, svc.Unacked(h.Group, h.From)
+	later := sync.OnceValue(func() unacked { return svc.Unacked(h.Group, h.From+1) })
 	svc.EachQueue(h.Group, open, func(q insight.Queue) {
 		last := svc.o.Offsets.LastPull(h.Group, q.Topic, q.ID)
 		q.Owner, q.Expiry = clientIDs[last.Conn], expiry(q)
-		q.PassedOver = svc.o.PassedOver.Of(pop.GroupQueue{Topic: q.Topic, Group: h.Group, QueueID: q.ID}, h.From)
+		key := pop.GroupQueue{Topic: q.Topic, Group: h.Group, QueueID: q.ID}
+		q.PassedOver = svc.o.PassedOver.Of(key, h.From)
+		q.AckedAhead = h.From > 0 && open[key].AckedAhead > 0 && open[key].AckedAhead > later()[key].AckedAhead
 		if svc.watchOrder(h.Group, &q); q.ByKey != nil {
 			q.ByKey.Blocked = svc.blockedKeys(h.Group, &q, min(keysLeft, maxBlockedKeysOfQueue))
 			keysLeft -= len(q.ByKey.Blocked)

@@ -223,3 +223,22 @@ func TestMessagesPassedOverAfterARestartCountOnceTheirMemberIsBack(t *testing.T)
 		restart(f)
 	}, heartbeat, "A", 0)
 }
+
+func TestStoryKnowsTheAcksBeyondAnOrderedGroupsOffset(t *testing.T) {
+	for _, scope := range []string{"queue", "key"} {
+		twoBrokers(t, "", func(f *fleet) {
+			f.a.SetOrderScope(scope)
+			f.a.SendKeyed("a:open")
+			f.a.MustSend("T", 0, Uniq(wanted), "acknowledged")
+			f.a.MustSend("T", 0, Uniq(unwanted), "waits")
+			Elapse(time.Second)
+			got := f.a.PopOrdered("", 2)
+			f.a.MustAck(got[1])
+			require.Equal(f, ops.Consumed, f.delivery(wanted).State, scope)
+			f.a.Change(got[0], 0)
+			require.Equal(f, []string{"open"}, PopTexts(f.a.PopOrdered("", 1)))
+			require.Equal(f, ops.Consumed, f.delivery(wanted).State, scope)
+			require.Equal(f, ops.Waiting, f.delivery(unwanted).State, scope)
+		})
+	}
+}

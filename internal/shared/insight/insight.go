@@ -96,6 +96,8 @@ type Queue struct {
 	Popped  bool   `json:"popped,omitempty"`
 	// FirstUnacked is the first popped message that is neither acknowledged nor returned.
 	FirstUnacked *codec.QueueOffset `json:"firstUnacked,omitempty"`
+	// AckedAhead means that the message at GroupHeader.From is acknowledged, although Committed has not passed it.
+	AckedAhead bool `json:"ackedAhead,omitempty"`
 	// StalledMillis is how long an ordered queue has at least waited for the delivered message at Committed.
 	StalledMillis int64 `json:"stalledMillis,omitempty"`
 	// Expiry is only in the response to SKYLARK_INSPECT_GROUP.
