@@ -153,8 +153,11 @@ func (s *Service) endKeyed(t *table, q *queue) (err error) {
 			return
 		}
 		n := note{kind: noteReset, queueKey: q.queueKey}
-		if s.standsAt(q.queueKey, d.keyed.Floor()) { // after a crash, nothing else would tell how far the group has come
+		// After a crash, nothing else would tell how far the group has come. A commit beyond the floor may be lost then.
+		if s.standsAt(q.queueKey, max(d.keyed.Floor(), s.committed(q.queueKey))) {
 			n.kind, n.from, n.to = noteKeyedEnd, d.keyed.Base, d.keyed.Floor()
+		} else {
+			q.own = -1
 		}
 		if !s.acting.Load() {
 			_, err = s.putNote(&n)

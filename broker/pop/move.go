@@ -1,6 +1,11 @@
 package pop
 
-import "skylark/codec"
+import (
+	"maps"
+	"slices"
+
+	"skylark/codec"
+)
 
 // When an operator moves a group, all must end that could take it past the new offset: the position of its pops, its ordered
 // batch, and the chain of records that a start follows. The mark of a reset is not enough, since a restart forgets it.
@@ -37,6 +42,21 @@ func (s *Service) Committed(gq GroupQueue, from, to codec.QueueOffset) {
 		s.activate(q)
 		s.wakeQueue(k)
 	}
+}
+
+// anyMovedBack reports whether a consumer has committed an offset before that of its group's pops, as after a seek. No note
+// tells of that, so a start would undo it until the table is saved.
+func (s *Service) anyMovedBack() bool {
+	s.mu.Lock()
+	list := slices.Collect(maps.Values(s.queues))
+	s.mu.Unlock()
+	return slices.ContainsFunc(list, func(q *queue) bool {
+		if !q.mu.TryLock() { // a pop sees to that itself, and may wait for the disk
+			return false
+		}
+		defer q.mu.Unlock()
+		return s.committed(q.queueKey) < q.own
+	})
 }
 
 // hasOrder reports whether a queue has an order of either scope. It waits for no lock that is held during I/O.

@@ -69,7 +69,10 @@ func (s *Service) noteProgress(q *queue) { _, _ = s.putProgress(q, nil) }
 // noteForeignCommit records an offset that a pull consumer or a tool may have set. If a crash lost that, the records of the
 // following pops would not begin at the saved offset. Called with q.mu.
 func (s *Service) noteForeignCommit(q *queue) {
-	if at := s.committed(q.queueKey); at > q.own {
+	if at := s.committed(q.queueKey); at >= 0 && at != q.own {
+		if at < q.own {
+			s.saver.unnotedMove.Store(true)
+		}
 		q.unnoted, q.noted, q.own = true, -1, at
 		s.noteProgress(q)
 	}
@@ -93,12 +96,13 @@ func (s *Service) putProgress(q *queue, order *orderInfo) (codec.PhyOffset, erro
 
 // noteMove records a reset or a deletion. A reset may name the time of the last ordered pop that it ends. Called with q.mu.
 func (s *Service) noteMove(q *queue, kind noteKind, lastPop ...int64) {
-	if q.unnoted = false; !s.leads() {
+	if q.unnoted, q.own = false, -1; !s.leads() {
 		return
 	}
 	d := s.table.Load().lock(brokerQueue{queueKey: q.queueKey}, true)
 	defer d.Unlock()
 	if _, err := s.putNote(&note{kind: kind, queueKey: q.queueKey, detail: varint.Append(nil, lastPop...)}); err != nil {
+		s.saver.unnotedMove.Store(true)
 		s.o.Log.Warn("a crash may undo a reset or deletion", "topic", q.topic, "group", q.group, "error", err)
 	}
 	if d.setKeyed(nil); kind == noteDeleted {

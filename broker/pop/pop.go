@@ -240,7 +240,7 @@ func (s *Service) popQueue(resp *Response, set *Settings, topic string, queueID 
 		s.activate(q)
 		return
 	}
-	if at > q.own && at < end && req.Lite == nil {
+	if at != q.own && at < end && req.Lite == nil {
 		s.noteForeignCommit(q)
 	}
 	if req.Order && !keyed && s.order.blocked(req.AttemptID, q.queueKey, req.Invisible) {
@@ -350,7 +350,9 @@ func (s *Service) position(q *queue, req *Request, set *Settings) codec.QueueOff
 			s.noteMove(q, noteReset)
 		}
 		q.wait, q.next = q.wait[:0], -1
-		s.commit(q, at)
+		if s.commit(q, at); req.Lite != nil { // a subscription that skips messages does not save its offset
+			q.unnoted, q.noted = true, -1
+		}
 		return at
 	}
 	at, ok := s.o.Offsets.Query(q.group, q.topic, q.queueID)

@@ -122,8 +122,10 @@ func (t *orderTable) restore(k queueKey, value []byte) {
 	} else if old != nil && old.PopTime > e.Info.PopTime {
 		return
 	}
-	for i := range e.Info.Offsets { // acks in order have moved only the offset
-		if e.Info.offset(i) < int64(t.s.committed(k)) {
+	at := t.s.committed(k)
+	ahead := len(e.Info.ackedFrom(at)) > 0 // then every ack was noted, and another kind of consumer has moved the offset
+	for i := range e.Info.Offsets {
+		if !ahead && e.Info.offset(i) < int64(at) { // acks in order have moved only the offset
 			e.Info.CommitBits |= 1 << i
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"math"
 	"path"
 	"slices"
+	"sync/atomic"
 
 	"skylark/broker/pop/internal/keyorder"
 	"skylark/codec"
@@ -51,6 +52,8 @@ type saver struct {
 	pending  *snapshot
 	position codec.PhyOffset // of the file
 	at       int64           // steady ms
+	// unnotedMove means that the records after the file may lead a group past the offset to which it was moved.
+	unnotedMove atomic.Bool
 }
 
 func (s *Service) tablePath() string { return path.Join(path.Dir(s.o.OrderFile), tableFile) }
@@ -69,7 +72,7 @@ func (s *Service) SaveTable(end codec.PhyOffset) error {
 		for _, k := range f.pending.queues {
 			s.Position(k.topic, k.group, k.queueID) // waits for a pop that has appended and not committed yet
 		}
-		err = errors.Join(s.o.Offsets.Save(), s.SaveOrder())
+		err = errors.Join(s.o.Offsets.Save(), s.order.save(s.o.FlushLog))
 	}
 	if err == nil {
 		err = vfs.WriteFileAtomic(s.o.FS, s.tablePath(), persist.Suffix32.Wrap(data), false)
@@ -102,7 +105,7 @@ func (s *Service) confirmedSnapshot(end codec.PhyOffset) []byte {
 	}
 	if f.pending == nil {
 		few := t.unsaved < (t.size.Load()+t.keyedSize.Load())/4
-		if f.position >= end && (t.unsaved == 0 || few && s.steady()-f.at < maxUnsavedMillis) {
+		if f.position >= end && (t.unsaved == 0 || few && s.steady()-f.at < maxUnsavedMillis && !s.anyMovedBack()) {
 			return nil
 		}
 		f.pending, t.unsaved = s.encodeTable(t), 0
