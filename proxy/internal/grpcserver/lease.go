@@ -72,6 +72,16 @@ type leaseTable struct {
 	closed      bool
 }
 
+// leaseKey leaves out what the broker ignores in an ordered receipt. A receive repeated within a millisecond may begin
+// at a later offset, and the first lease would go on renewing a message that the client has given back.
+func (d *delivery) leaseKey() delivery {
+	key := *d
+	if key.Orderly() {
+		key.StartOffset = 0
+	}
+	return key
+}
+
 func (t *leaseTable) checkRoom() error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -101,7 +111,7 @@ func (t *leaseTable) add(c *call, r *receiver, messages []outgoing) error {
 		l := &lease{table: t, origin: origin, first: r.delivery(m), since: now, response: sent, retries: m.ReconsumeTimes,
 			current: m.receipt}
 		l.visibleAt.Store(m.receipt.visibleAt())
-		t.byKey[l.first], sent.leases[i] = l, l
+		t.byKey[l.first.leaseKey()], sent.leases[i] = l, l
 	}
 	t.total.Add(int64(len(t.byKey) - before))
 	return nil
@@ -173,7 +183,7 @@ func (s *Server) suspendLease(c *call, d *delivery) *lease {
 		return nil
 	}
 	cl.leases.mu.Lock()
-	l := cl.leases.byKey[*d]
+	l := cl.leases.byKey[d.leaseKey()]
 	cl.leases.mu.Unlock()
 	if l != nil {
 		l.response.arrived.Store(true)
@@ -202,8 +212,8 @@ func (l *lease) finish(err error) {
 	if t.unconfirmed[l.response.queue] == l.response {
 		delete(t.unconfirmed, l.response.queue)
 	}
-	if t.byKey[l.first] == l {
-		delete(t.byKey, l.first)
+	if t.byKey[l.first.leaseKey()] == l {
+		delete(t.byKey, l.first.leaseKey())
 		t.total.Add(-1)
 	}
 }
