@@ -71,7 +71,7 @@ func (s *Service) noteProgress(q *queue) { _, _ = s.putProgress(q, nil) }
 func (s *Service) noteForeignCommit(q *queue) {
 	if at := s.committed(q.queueKey); at >= 0 && at != q.own {
 		if at < q.own {
-			s.saver.unnotedMove.Store(true)
+			s.noteUnrecordedMove()
 		}
 		q.unnoted, q.noted, q.own = true, -1, at
 		s.noteProgress(q)
@@ -102,7 +102,7 @@ func (s *Service) noteMove(q *queue, kind noteKind, lastPop ...int64) {
 	d := s.table.Load().lock(brokerQueue{queueKey: q.queueKey}, true)
 	defer d.Unlock()
 	if _, err := s.putNote(&note{kind: kind, queueKey: q.queueKey, detail: varint.Append(nil, lastPop...)}); err != nil {
-		s.saver.unnotedMove.Store(true)
+		s.noteUnrecordedMove()
 		s.o.Log.Warn("a crash may undo a reset or deletion", "topic", q.topic, "group", q.group, "error", err)
 	}
 	if d.setKeyed(nil); kind == noteDeleted {

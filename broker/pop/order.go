@@ -1,6 +1,7 @@
 package pop
 
 import (
+	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -248,15 +249,7 @@ func (t *orderTable) find(r *Receipt, k queueKey, at codec.QueueOffset) (o *orde
 
 // SaveOrder writes consumerOrderInfo.json if something changed. After a move that the log does not show, it also saves the
 // open deliveries, so that no start follows the records from before the move.
-func (s *Service) SaveOrder() error {
-	if s.saver.unnotedMove.Swap(false) {
-		if err := s.SaveTable(math.MaxInt64); err != nil {
-			s.saver.unnotedMove.Store(true)
-			return err
-		}
-	}
-	return s.order.save(s.o.FlushLog)
-}
+func (s *Service) SaveOrder() error { return errors.Join(s.savePastMove(), s.order.save(s.o.FlushLog)) }
 
 // orderKept is how long the information of a queue that nobody consumes stays, in ms (Java: one day).
 const orderKept = 24 * 60 * 60 * 1000

@@ -193,5 +193,6 @@ func (s *Service) resign() {
 	s.buffer, s.away = nil, nil
 	s.mu.Unlock()
 	s.buffered.Store(0)
+	s.saver.movedAt.Store(0)
 	s.polling.FireIf(anyWaiter) // to be told where to go
 }

@@ -12,6 +12,8 @@ import (
 
 	"skylark/broker/pop/internal/keyorder"
 	"skylark/codec"
+	"skylark/internal/atomicmax"
+	"skylark/internal/clock"
 	"skylark/internal/persist"
 	"skylark/internal/slowlock"
 	"skylark/internal/varint"
@@ -52,8 +54,12 @@ type saver struct {
 	pending  *snapshot
 	position codec.PhyOffset // of the file
 	at       int64           // steady ms
-	// unnotedMove means that the records after the file may lead a group past the offset to which it was moved.
-	unnotedMove atomic.Bool
+	// movedAt is the end of the log at a move that no record shows, or 0. The file must get past the records before it.
+	movedAt atomic.Int64
+}
+
+func (s *Service) noteUnrecordedMove() {
+	atomicmax.Raise(&s.saver.movedAt, int64(s.o.Store.MaxPhyOffset()))
 }
 
 func (s *Service) tablePath() string { return path.Join(path.Dir(s.o.OrderFile), tableFile) }
@@ -82,6 +88,25 @@ func (s *Service) SaveTable(end codec.PhyOffset) error {
 	}
 	f.pending, f.position, f.at = nil, f.pending.position, s.steady()
 	return s.removeProgress()
+}
+
+// savePastMove waits up to two seconds, since the table follows only the records that are confirmed and dispatched.
+func (s *Service) savePastMove() error {
+	f := &s.saver
+	for at, began := f.movedAt.Load(), s.steady(); at > 0 && s.leads(); clock.Sleep(s.o.Clock, tick/10, nil, nil) {
+		if err := s.SaveTable(codec.PhyOffset(at)); err != nil {
+			return err
+		}
+		f.Lock()
+		saved := int64(f.position) >= at
+		if f.Unlock(); saved {
+			f.movedAt.CompareAndSwap(at, 0)
+			break
+		} else if s.steady()-began > 2000 {
+			return errors.New("pop: a crash may undo the last change of offsets, because the log is not confirmed; try again")
+		}
+	}
+	return nil
 }
 
 func (s *Service) flushLog() error {
