@@ -30,6 +30,7 @@ const settleTime = 30 * time.Second
 type absence struct {
 	since    int64 // ms; the groups that began meanwhile are owed the messages from then on
 	ended    time.Time
+	expires  time.Time       // no broker is asked after it
 	answered map[string]bool // has each other broker of this cluster that was listed since
 }
 
@@ -64,13 +65,20 @@ func (svc *Service) Forget(group string) {
 // updateAbsence notes an absence unless since is 0. It includes an earlier one that a broker has not answered for.
 func (svc *Service) updateAbsence(since int64) {
 	now := svc.o.Clock.Now()
-	if since != 0 && (svc.o.Stale.Awaits(stale.Everyone) || svc.hasMessagesBefore(since)) { // else all its topics are new
-		since = max(since, svc.o.Clock.Millis()-newFor.Milliseconds())
-		svc.absence = &absence{min(since, cmp.Or(svc.o.Stale.AwaitedSince(stale.Everyone), since)), now, map[string]bool{}}
-	} else if svc.absence != nil && now.Sub(svc.absence.ended) >= newFor {
+	if svc.absence != nil && !now.Before(svc.absence.expires) {
 		svc.absence = nil
 		svc.stopAwaitingEveryone()
 	}
+	open := svc.o.Stale.AwaitedSince(stale.Everyone)
+	if since == 0 || open == 0 && !svc.hasMessagesBefore(since) { // then all its topics are new
+		return
+	}
+	since = max(since, svc.o.Clock.Millis()-newFor.Milliseconds())
+	a := &absence{min(since, cmp.Or(open, since)), now, now.Add(newFor), map[string]bool{}}
+	if last := svc.absence; last != nil && open != 0 {
+		a.since, a.expires = min(a.since, last.since), last.expires
+	}
+	svc.absence = a
 }
 
 func (svc *Service) hasMessagesBefore(millis int64) bool {
@@ -88,31 +96,36 @@ func (svc *Service) stopAwaitingEveryone() {
 	}
 }
 
-// askAfterAbsence asks each other broker of this cluster once after settleTime, including those that return later.
+func (svc *Service) isSettled() bool { return svc.o.Clock.Now().Sub(svc.absence.ended) >= settleTime }
+
+// awaitEveryone goes back a minute at most, so that a name server's long outage gives new groups no long history.
+func (svc *Service) awaitEveryone() {
+	if !svc.isSettled() {
+		svc.await(max(svc.absence.since, svc.o.Clock.Millis()-time.Minute.Milliseconds()), stale.Everyone)
+	}
+}
+
+// askAfterAbsence asks each other broker of this cluster as soon as it is listed. Only an answer after settleTime is final.
 func (svc *Service) askAfterAbsence(brokers map[string]*body.BrokerData) (failure error) {
-	a := svc.absence
-	settled := svc.o.Clock.Now().Sub(a.ended) >= settleTime
+	a, settled := svc.absence, svc.isSettled()
 	for name, d := range brokers {
-		if a.answered[name] || d.Cluster != svc.o.Config.Broker().BrokerClusterName || len(d.BrokerAddrs) == 0 {
+		answered, asked := a.answered[name]
+		if answered || asked && !settled || d.Cluster != svc.o.Config.Broker().BrokerClusterName || len(d.BrokerAddrs) == 0 {
 			continue
 		}
-		if a.answered[name] = false; settled {
-			err := svc.awaitGroupsOf(bestAddr(d))
-			if a.answered[name] = err == nil || client.IsResponse(err, codec.RespNoPermission); err != nil {
-				failure = fmt.Errorf("%s: %w", name, err)
-			}
+		svc.awaitEveryone()
+		err := svc.awaitGroupsOf(bestAddr(d))
+		if a.answered[name] = settled && (err == nil || client.IsResponse(err, codec.RespNoPermission)); err != nil {
+			failure = fmt.Errorf("%s: %w", name, err)
 		}
 	}
-	switch unanswered := slices.Contains(slices.Collect(maps.Values(a.answered)), false); {
-	case unanswered && !settled: // a name server may have been away for long, which must not give new groups a long history
-		svc.await(max(a.since, svc.o.Clock.Millis()-2*settleTime.Milliseconds()), stale.Everyone)
-	case !unanswered && settled:
+	if settled && !slices.Contains(slices.Collect(maps.Values(a.answered)), false) {
 		svc.stopAwaitingEveryone()
 	}
 	return failure
 }
 
-// await records that some subscribers are owed the messages from a time in ms on, unless they are owed earlier ones.
+// await records that some subscribers are owed the messages from a time in ms on, unless they have an entry.
 func (svc *Service) await(since int64, list ...stale.Subscriber) {
 	if len(list) > 0 && !svc.o.Self.IsSlave() {
 		svc.o.Stale.Await(since, list)
@@ -131,8 +144,9 @@ func (svc *Service) awaitGroupsOf(addr string) error {
 	var list []stale.Subscriber
 	for key, offsets := range theirs.OffsetTable {
 		name, group, _ := lightname.SplitKey(key)
-		if s := (stale.Subscriber{Group: group, Topic: name}); len(offsets) > 0 && svc.isOrdinary(name) &&
-			svc.o.Writable(name) == nil && !insight.IsOwnGroup(group) && !svc.hasArrived(s) {
+		s, t := stale.Subscriber{Group: group, Topic: name}, svc.o.Topics.Get(name)
+		if t != nil && len(offsets) > 0 && svc.isOrdinary(name) && svc.o.Writable(name) == nil && !insight.IsOwnGroup(group) &&
+			svc.lacksOffset(s, Range(0, t.Config.ReadQueueNums)) { // hidden queues are left to awaitInHidden
 			list = append(list, s)
 		}
 	}

@@ -142,6 +142,8 @@ func (svc *Service) round(periodic bool) {
 			if svc.noteReturns(slices.Collect(maps.Keys(others))); wasAbsent {
 				failure = svc.askAfterAbsence(others)
 			}
+		} else if wasAbsent {
+			svc.awaitEveryone()
 		}
 	}
 	silent := map[string]error{}

@@ -177,6 +177,18 @@ func TestGroupThatBeginsAsABrokerReturnsMissesNothingThere(t *testing.T) {
 	}
 }
 
+func TestGroupGetsWhatWasSentWhileItsNameServerLackedABroker(t *testing.T) {
+	withOldTopic(t, func(f *fleet) {
+		absences["partition"](f, func() {
+			f.beginOnA("pops")
+			f.b.SendN("T", 0, 3)
+			Elapse(2 * time.Minute)
+		})
+		Elapse(time.Second)
+		require.Equal(f, []string{"m0", "m1", "m2"}, beginPopping(f, "pops", 0))
+	})
+}
+
 func TestNewGroupStartsAtTheEndRightAfterTheOnlyBrokerReturns(t *testing.T) {
 	withOldTopic(t, func(f *fleet) {
 		f.a.HangUpAndStop()
