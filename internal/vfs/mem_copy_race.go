@@ -17,3 +17,15 @@ func copyUnseen(dst, src []byte) int {
 	}
 	return n
 }
+
+// samePage compares without telling the race detector, which a comparison of the whole arrays would do.
+//
+//go:norace
+func samePage(a, b *memPage) bool {
+	for i := 0; i < PageSize && a != b; i += 8 {
+		if [8]byte(a[i:]) != [8]byte(b[i:]) {
+			return false
+		}
+	}
+	return true
+}

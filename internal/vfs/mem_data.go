@@ -358,11 +358,6 @@ func setPage(pages []*memPage, number int64, page *memPage) []*memPage {
 	return pages
 }
 
-// samePage compares without the race detector looking, for the reason that peek gives.
-//
-//go:norace
-func samePage(a, b *memPage) bool { return a == b || *a == *b }
-
 // peek copies volatile bytes without the race detector looking, because the kernel's own reads in msync,
 // fdatasync and write-back are not seen by it either: a flush of bytes that were published may run while
 // other bytes of the same page are being stored. What is torn by that is torn on a disk as well.
