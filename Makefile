@@ -99,6 +99,8 @@ RACE     = $(GO) test -p 3 -race -vet=off -timeout 30m -ldflags '-w -checklinkna
 IMPORTS  = $(GO) list -tags '$(TAGS)' -f '{{.ImportPath}} {{.TestImports}} {{.XTestImports}}' $(PKGS)
 ONE_THREAD = -exec 'env CGO_ENABLED=0 GOMAXPROCS=1'
 race: CGO_ENABLED := 1
+# Each of the 180 test programs would otherwise sleep for a second at its end.
+race: export GORACE := atexit_sleep_ms=50
 race: ## Run the tests with the race detector
 	$(IMPORTS) | awk '/synctest|servicetest|brokertest/ && $$1 != "$(GROUP)" { print $$1 }' | xargs -r $(RACE) $(ONE_THREAD)
 	$(IMPORTS) | awk '$$1 == "$(GROUP)" { print $$1 }' | xargs -r -I{} $(RACE) $(ONE_THREAD) {} $(SIMULATED)

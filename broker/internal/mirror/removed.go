@@ -304,11 +304,14 @@ func (s *source) probe(ctx context.Context, keys []queueKey, ifExists bool, atOn
 
 // hasQueue does not make RocketMQ allocate the queue, unless it keeps its queues in RocksDB.
 func (s *source) hasQueue(ctx context.Context, k queueKey) (bool, error) {
-	_, err := s.call(ctx, codec.ReqQueryConsumeQueue, &codec.QueryConsumeQueueRequestHeader{Topic: k.topic, QueueID: k.id}, nil)
+	req := newRequest(codec.ReqQueryConsumeQueue, &codec.QueryConsumeQueueRequestHeader{Topic: k.topic, QueueID: k.id}, nil)
+	_, err := s.client.Do(ctx, s.addr(), s.addressed(req)) // call would format 65,535 refusals for each topic
 	if e, ok := errors.AsType[*client.ResponseError](err); ok && e.Code == codec.RespSystemError && !isRefusal(err) {
 		return !strings.HasSuffix(e.Remark, "is not exist!"), nil // other errors are about its entries
+	} else if err != nil {
+		return false, wording.Errorf("source %s: %w", s.spec.Broker, err)
 	}
-	return err == nil, err
+	return true, nil
 }
 
 // queueCounts returns, by topic, the number of queues up to the last one in which a consumer group has read something.
