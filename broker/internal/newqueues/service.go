@@ -138,13 +138,7 @@ func (svc *Service) round(periodic bool) {
 	var failure error
 	// Also between the ticks, because a broker that the routes lack now may be back before the next.
 	if wasAbsent := svc.absence != nil && (periodic || absentSince != 0); wasAbsent || len(due) > 0 {
-		if others, err := svc.o.Registrar.OtherBrokers(); err == nil {
-			if svc.noteReturns(slices.Collect(maps.Keys(others))); wasAbsent {
-				failure = svc.askAfterAbsence(others)
-			}
-		} else if wasAbsent {
-			svc.awaitEveryone()
-		}
+		failure = svc.checkBrokers(wasAbsent)
 	}
 	silent := map[string]error{}
 	for name := range due {
@@ -164,6 +158,22 @@ func (svc *Service) round(periodic bool) {
 			"a group without offsets may start at the end here until they are", "error", failure)
 	}
 	svc.failing = failure != nil || svc.failing && !periodic
+}
+
+// checkBrokers reads the list of brokers once, for the new topics and for the last absence.
+func (svc *Service) checkBrokers(wasAbsent bool) error {
+	others, err := svc.o.Registrar.OtherBrokers()
+	if err == nil {
+		svc.noteReturns(slices.Collect(maps.Keys(others)))
+	}
+	if !wasAbsent {
+		return nil
+	}
+	if err != nil { // the next tick tries again
+		svc.awaitEveryone()
+		return nil
+	}
+	return svc.askAfterAbsence(others)
 }
 
 // noteReturns has the new topics asked about again if a broker has appeared. One that was down was in no route.
