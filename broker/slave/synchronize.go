@@ -4,12 +4,9 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
-	"net"
-	"strconv"
 	"sync"
 	"time"
 
@@ -261,38 +258,13 @@ func (s *SlaveSynchronize) step(ctx context.Context, name string, f func(ctx con
 	return err == nil
 }
 
-// ask gets a body of the master. fast is its port for such requests, listenPort - 2, where Java's slave asks for some
-// tables; one that does not listen there is asked at the main port.
-func (s *SlaveSynchronize) ask(ctx context.Context, code int, fast bool) ([]byte, error) {
-	if fast {
-		if addr, ok := fastAddr(s.o.Master()); ok {
-			answer, err := s.o.Client.Do(ctx, addr, codec.NewRequest(code))
-			var refused *client.ResponseError
-			if err == nil {
-				return answer.Body, nil
-			}
-			if errors.As(err, &refused) {
-				return nil, err
-			}
-		}
-	}
+// ask gets a body of the master. Java's slave asks for some at the master's port minus 2, where another broker may listen.
+func (s *SlaveSynchronize) ask(ctx context.Context, code int) ([]byte, error) {
 	answer, err := s.o.Client.Do(ctx, s.o.Master(), codec.NewRequest(code))
 	if err != nil {
 		return nil, err
 	}
 	return answer.Body, nil
-}
-
-func fastAddr(addr string) (string, bool) {
-	host, port, err := net.SplitHostPort(addr)
-	if err != nil {
-		return "", false
-	}
-	n, err := strconv.Atoi(port)
-	if err != nil || n <= 2 {
-		return "", false
-	}
-	return net.JoinHostPort(host, strconv.Itoa(n-2)), true
 }
 
 func deletionsOf(answer *codec.Command) (deletions map[string]codec.PhyOffset, err error) {
@@ -460,7 +432,7 @@ func (s *SlaveSynchronize) tellMaster(ctx context.Context, ahead []offset.Ahead)
 }
 
 func (s *SlaveSynchronize) syncDelayOffsets(ctx context.Context) error {
-	data, err := s.ask(ctx, codec.ReqGetAllDelayOffset, false)
+	data, err := s.ask(ctx, codec.ReqGetAllDelayOffset)
 	if err != nil || len(data) == 0 {
 		return err
 	}
@@ -471,7 +443,7 @@ func (s *SlaveSynchronize) syncDelayOffsets(ctx context.Context) error {
 }
 
 func (s *SlaveSynchronize) syncModes(ctx context.Context) error {
-	data, err := s.ask(ctx, codec.ReqGetAllMessageRequestMode, false)
+	data, err := s.ask(ctx, codec.ReqGetAllMessageRequestMode)
 	if err != nil || len(data) == 0 {
 		return err
 	}
@@ -486,7 +458,7 @@ func (s *SlaveSynchronize) syncTimer(ctx context.Context) error {
 	if s.o.Timer == nil {
 		return nil
 	}
-	data, err := s.ask(ctx, codec.ReqGetTimerCheckPoint, true)
+	data, err := s.ask(ctx, codec.ReqGetTimerCheckPoint)
 	if err != nil {
 		return err
 	}
@@ -494,7 +466,7 @@ func (s *SlaveSynchronize) syncTimer(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if data, err = s.ask(ctx, codec.ReqGetBrokerHAStatus, false); err != nil {
+	if data, err = s.ask(ctx, codec.ReqGetBrokerHAStatus); err != nil {
 		return err
 	}
 	var info body.HARuntimeInfo
@@ -532,7 +504,7 @@ func (s *SlaveSynchronize) syncTimerMetrics(ctx context.Context) error {
 	if s.o.Timer == nil {
 		return nil
 	}
-	data, err := s.ask(ctx, codec.ReqGetTimerMetrics, true)
+	data, err := s.ask(ctx, codec.ReqGetTimerMetrics)
 	if err != nil {
 		return err
 	}

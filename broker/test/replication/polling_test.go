@@ -1,12 +1,16 @@
 package replication_test
 
 import (
+	"context"
+	"net"
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	. "skylark/broker/internal/brokertest"
+	"skylark/client"
 	"skylark/codec"
 )
 
@@ -31,6 +35,23 @@ func TestSlavePollsOnlyAMasterWithoutStateRecords(t *testing.T) {
 	f("Java's check fails", true, codec.RespSystemError, true)
 	f("Skylark denies", false, codec.RespNoPermission, false)
 	f("Skylark fails", false, codec.RespSystemError, false)
+}
+
+// Where ports are mapped, another broker can have the one that would be the master's VIP port.
+func TestPollingSlaveCopiesNoTableFromItsMastersNeighbour(t *testing.T) {
+	old := &OldMaster{}
+	old.Refusal.Store(codec.RespRequestCodeNotSupported)
+	m := Start(t, old.Setup(""))
+	s := Start(t, Setup{Conf: SlaveConf, Namesrv: client.DialerFunc(
+		func(ctx context.Context, network, addr string) (net.Conn, error) {
+			if !assert.Contains(t, []string{m.Addr().String(), m.HAAddr().String()}, addr) {
+				return nil, net.ErrClosed
+			}
+			return new(net.Dialer).DialContext(ctx, network, addr)
+		})})
+	s.Cluster.MasterFound(m.Addr().String(), m.HAAddr().String())
+	require.NoError(t, s.Cluster.CopyTables())
+	require.True(t, s.State.Polling())
 }
 
 // Any server can inherit the address of a master that is gone, as pods do.
