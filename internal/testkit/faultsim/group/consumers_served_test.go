@@ -77,6 +77,7 @@ func (r *rig) expectConsumersServed(master *machine, b backlog) {
 	for _, req := range append(b.decisions, lockQueue(codec.ReqUnlockBatchMQ, consumers, "holder", queue),
 		commit(consumers, at(3)), putGroup("popping", 16), putGroup("ordered", 16), putGroup("gone", 1), reset("gone", at(1)),
 		deleteGroup("gone"), putTopic("gone", 1), purge("gone"), deleteTopic("gone"), putMode("popping", topic, 0),
+		putOrderScope("key"),
 		sendBack(consumers, r.readQueue(master, consumers, queue)[0].phyOffset)) {
 		do(req)
 	}
@@ -84,7 +85,8 @@ func (r *rig) expectConsumersServed(master *machine, b backlog) {
 		!slices.Contains([]int{codec.RespSuccess, codec.RespSlaveNotAvailable, codec.RespFlushSlaveTimeout}, a.Code) {
 		r.failf("not served: a consumer's own retry: %s", outcome(a))
 	}
-	poppers := []popper{{"popping", topic, 5 * time.Second, false}, {"ordered", topic, 5 * time.Second, true}}
+	poppers := []popper{{"popping", topic, 5 * time.Second, false}, {"ordered", topic, 5 * time.Second, true},
+		{keyedPops.group, topic, 5 * time.Second, true}}
 	for _, p := range poppers {
 		got := r.deliveries(do(p.pop(4)))
 		r.expectExactly("popped", got, b.plain...)

@@ -139,6 +139,45 @@ func TestFullDisksRefuseOnlyProducers(t *testing.T) {
 	}
 }
 
+// A consumer that orders by key works on while the log refuses its records, and is checked as in the simulation.
+func TestOrderByKeyOutlastsTheReserve(t *testing.T) {
+	t.Parallel()
+	for _, crash := range []bool{false, true} {
+		t.Run(fmt.Sprint("crash=", crash), func(t *testing.T) {
+			singleRun(t, majority+keepsMessages, func(r *rig, _ *machine) {
+				c := &keyedConsumer{world: &world{rig: r}, session: r.newSession(r.clients, "keyed")}
+				work := func(steps int) {
+					for range steps {
+						c.step()
+						elapse(200 * time.Millisecond)
+					}
+				}
+				r.shrinkDisks()
+				r.must(r.awaitService(), putTopic(bulkTopic, 1))
+				c.setUp(r.awaitMaster())
+				r.sendUntilFull(r.awaitMaster(), plain)
+				work(10)
+				for _, size := range []int{15000, 500, 1} {
+					for succeeded(r.observer.callAt(r.awaitMaster(), r.ownRetry(strings.Repeat(".", size)))) {
+						elapse(time.Millisecond)
+					}
+				}
+				work(30)
+				if r.expectRefusal(r.awaitMaster(), keyedPops.pop(1), "disk full"); crash {
+					r.crashAll()
+				}
+				work(30)
+				for _, m := range r.brokers {
+					m.disk.SetLimit(100 * smallDisk)
+				}
+				master := r.awaitService()
+				work(10)
+				c.finish(master)
+			})
+		})
+	}
+}
+
 // The copies of the waiting messages are larger than the reserve, and each file is held by some that do not fit.
 func TestDiskFullOfWaitingMessagesHeals(t *testing.T) {
 	t.Parallel()
