@@ -31,7 +31,7 @@ type absence struct {
 	since    int64 // ms; the groups that began meanwhile are owed the messages from then on
 	ended    time.Time
 	expires  time.Time       // no broker is asked after it
-	answered map[string]bool // has each other broker of this cluster that was listed since
+	answered map[string]bool // has each other broker that was listed since
 }
 
 // Returned is told that consumers can find this broker, and may have been unable to since a time in ms. It does not wait.
@@ -73,7 +73,6 @@ func (svc *Service) updateAbsence(since int64) {
 	if since == 0 || open == 0 && !svc.hasMessagesBefore(since) { // then all its topics are new
 		return
 	}
-	since = max(since, svc.o.Clock.Millis()-newFor.Milliseconds())
 	a := &absence{min(since, cmp.Or(open, since)), now, now.Add(newFor), map[string]bool{}}
 	if last := svc.absence; last != nil && open != 0 {
 		a.since, a.expires = min(a.since, last.since), last.expires
@@ -105,12 +104,22 @@ func (svc *Service) awaitEveryone() {
 	}
 }
 
-// askAfterAbsence asks each other broker of this cluster as soon as it is listed. Only an answer after settleTime is final.
+// askAfterAbsence asks each other broker as soon as it is listed, except in clusters that have none of this broker's topics.
+// Only an answer after settleTime is final.
 func (svc *Service) askAfterAbsence(brokers map[string]*body.BrokerData) (failure error) {
 	a, settled := svc.absence, svc.isSettled()
+	unrelated := map[string]bool{svc.o.Config.Broker().BrokerClusterName: false}
 	for name, d := range brokers {
 		answered, asked := a.answered[name]
-		if answered || asked && !settled || d.Cluster != svc.o.Config.Broker().BrokerClusterName || len(d.BrokerAddrs) == 0 {
+		if answered || asked && !settled || len(d.BrokerAddrs) == 0 {
+			continue
+		}
+		if _, known := unrelated[d.Cluster]; !known {
+			topics, err := svc.o.Registrar.TopicsOf(d.Cluster) // in doubt, its brokers are asked
+			unrelated[d.Cluster] = err == nil && !slices.ContainsFunc(topics, svc.isOrdinary)
+		}
+		if unrelated[d.Cluster] {
+			a.answered[name] = true
 			continue
 		}
 		svc.awaitEveryone()

@@ -48,6 +48,15 @@ func (r *Registrar) OtherBrokers() (map[string]*body.BrokerData, error) {
 	return info.BrokerAddrTable, nil
 }
 
+// TopicsOf lists the topics of a cluster.
+func (r *Registrar) TopicsOf(cluster string) ([]string, error) {
+	list, err := query[body.TopicList](r, codec.ReqGetTopicsByCluster, &codec.GetTopicsByClusterRequestHeader{Cluster: cluster})
+	if err != nil {
+		return nil, err
+	}
+	return list.TopicList, nil
+}
+
 // query asks the name servers until one responds with a body of type B.
 func query[B any](r *Registrar, code int, header any) (*B, error) {
 	ctx, cancel := context.WithTimeout(r.ctx, QueryTimeout)

@@ -1,8 +1,10 @@
 package operations_test
 
 import (
+	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"sync"
 	"testing"
@@ -12,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	. "skylark/broker/internal/brokertest"
+	"skylark/broker/internal/stale"
 	"skylark/client"
 	"skylark/codec"
 )
@@ -22,6 +25,20 @@ type cable struct {
 	mu    sync.Mutex
 	cut   bool
 	conns []net.Conn
+	loses string // requests with this text
+}
+
+// cableConn is a connection of a cable.
+type cableConn struct {
+	net.Conn
+	loses string
+}
+
+func (c cableConn) Write(p []byte) (int, error) {
+	if c.loses != "" && bytes.Contains(p, []byte(c.loses)) {
+		return len(p), nil
+	}
+	return c.Conn.Write(p)
 }
 
 func (c *cable) DialContext(ctx context.Context, _, addr string) (net.Conn, error) {
@@ -35,7 +52,17 @@ func (c *cable) DialContext(ctx context.Context, _, addr string) (net.Conn, erro
 		return nil, errors.Join(errors.New("no route to host"), conn.Close())
 	}
 	c.conns = append(c.conns, conn)
-	return conn, nil
+	return cableConn{conn, c.loses}, nil
+}
+
+// startOnCable starts broker-b, whose requests with a code other than 0 get lost.
+func (f *fleet) startOnCable(code int) *cable {
+	s, link := f.b.Setup, &cable{dial: f.b.Setup.Network.Dial}
+	if s.Namesrv = client.DialerFunc(link.DialContext); code != 0 {
+		link.loses = fmt.Sprintf(`"code":%d,`, code)
+	}
+	f.b = Start(f, s)
+	return link
 }
 
 func (c *cable) setCut(cut bool) {
@@ -54,6 +81,13 @@ var absences = map[string]func(f *fleet, meanwhile func()){
 		meanwhile()
 		f.b = Start(f, f.b.Setup)
 	},
+	"beside another cluster": func(f *fleet, meanwhile func()) {
+		f.b.HangUpAndStop()
+		f.a.Setup.Conf += "brokerClusterName=other\n"
+		f.a = f.a.Restart()
+		meanwhile()
+		f.b = Start(f, f.b.Setup)
+	},
 	"overlapping restarts": func(f *fleet, meanwhile func()) {
 		f.b.HangUpAndStop()
 		meanwhile()
@@ -64,9 +98,7 @@ var absences = map[string]func(f *fleet, meanwhile func()){
 	},
 	"partition": func(f *fleet, meanwhile func()) {
 		f.b.HangUpAndStop()
-		s, link := f.b.Setup, &cable{dial: f.b.Setup.Network.Dial}
-		s.Namesrv = client.DialerFunc(link.DialContext)
-		f.b = Start(f, s)
+		link := f.startOnCable(0)
 		Elapse(time.Minute)
 		link.setCut(true)
 		Elapse(time.Second)
@@ -178,14 +210,73 @@ func TestGroupThatBeginsAsABrokerReturnsMissesNothingThere(t *testing.T) {
 }
 
 func TestGroupGetsWhatWasSentWhileItsNameServerLackedABroker(t *testing.T) {
-	withOldTopic(t, func(f *fleet) {
-		absences["partition"](f, func() {
-			f.beginOnA("pops")
-			f.b.SendN("T", 0, 3)
-			Elapse(2 * time.Minute)
+	for _, outage := range []time.Duration{2 * time.Minute, 62 * time.Minute} {
+		withOldTopic(t, func(f *fleet) {
+			absences["partition"](f, func() {
+				f.beginOnA("pops")
+				f.b.SendN("T", 0, 3)
+				Elapse(outage)
+			})
+			Elapse(time.Minute)
+			require.Equal(f, []string{"m0", "m1", "m2"}, beginPopping(f, "pops", 0), outage)
 		})
-		Elapse(time.Second)
+	}
+}
+
+func TestGroupMissesNothingOfABrokerThatCannotListTheOthers(t *testing.T) {
+	withOldTopic(t, func(f *fleet) {
+		f.b.HangUpAndStop()
+		f.beginOnA("pops")
+		f.startOnCable(codec.ReqGetBrokerClusterInfo)
+		f.b.SendN("T", 0, 3)
+		Elapse(2 * time.Minute)
 		require.Equal(f, []string{"m0", "m1", "m2"}, beginPopping(f, "pops", 0))
+	})
+}
+
+// broker-a never names its groups, so every new one counts as owed. That must end, however often the link drops.
+func TestFlappingLinkGivesNewGroupsAnHourOfMessagesAtMost(t *testing.T) {
+	withOldTopic(t, func(f *fleet) {
+		f.b.HangUpAndStop()
+		link := f.startOnCable(codec.ReqGetAllConsumerOffset)
+		f.b.SendN("T", 0, 3)
+		for i, want := range [][]string{{"m0", "m1", "m2"}, nil} {
+			link.setCut(true)
+			Elapse(time.Second)
+			link.setCut(false)
+			Elapse(31 * time.Minute)
+			require.Equal(f, want, beginPulling(f, fmt.Sprint("new", i), 0, true))
+		}
+	})
+}
+
+func TestNewGroupStartsAtTheEndBesideAClusterWithOtherTopics(t *testing.T) {
+	withOldTopic(t, func(f *fleet) {
+		f.must("topic delete", "topic=T")
+		f.a.CreateTopic("U", 1, 6)
+		f.b.CreateTopic("T", 1, 6)
+		f.b.MustSend("T", 0, "", "old")
+		f.later()
+		absences["beside another cluster"](f, func() {})
+		Elapse(time.Second)
+		f.b.SendN("T", 0, 3)
+		require.Empty(f, beginPulling(f, "new", 0, true))
+	})
+}
+
+// Only the queue's return is owed to a group that has all visible queues, and not the broker's earlier one.
+func TestRestartOwesNothingOfAHiddenQueue(t *testing.T) {
+	withOldTopic(t, func(f *fleet) {
+		f.b.CreateTopic("T", 1, 6)
+		f.beginOnA("pulls")
+		f.b.CreateGroup("pulls", nil)
+		beginPulling(f, "pulls", 0, true)
+		absences["restart"](f, func() {})
+		Elapse(time.Minute)
+		require.False(f, f.b.Stale.Awaits(stale.Subscriber{Group: "pulls", Topic: "T"}))
+		f.b.CreateTopic("T", 2, 6)
+		f.b.SendN("T", 1, 3)
+		require.Equal(f, []string{"m0", "m1", "m2"}, beginPulling(f, "pulls", 1, true))
 	})
 }
 
