@@ -119,9 +119,9 @@ func (c *cell) makeTopicLate() {
 // removeQueues takes queues away. Transactions are open in them, if the topic can have any.
 func (c *cell) removeQueues() {
 	switch c.kind.name {
-	case "priority", "lite", "static": // a message names its queue
+	case "lite", "static": // a message names its queue
 		return
-	case "fifo", "keyed", "batch":
+	case "fifo", "keyed", "batch", "priority":
 		c.removedQueues = queues / 2
 		c.createTopic()
 		for key := range queues - c.removedQueues {

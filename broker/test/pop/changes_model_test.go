@@ -30,7 +30,8 @@ type changesModel struct {
 	b       *Instance
 	queues  [2][]*tracked
 	byName  map[string]*tracked
-	visible int // queues
+	visible int  // queues
+	ranked  bool // T is a priority topic
 	held    []Popped
 	story   []string
 	fault   string
@@ -51,8 +52,8 @@ func TestSequencesOfChanges(t *testing.T) {
 	if testing.Short() || RaceEnabled {
 		seeds = 20
 	}
-	for seed := range seeds {
-		m := runChanges(t, drawChanges(seed))
+	for seed := range seeds + seeds/5 {
+		m := runChanges(t, drawChanges(seed), seed >= seeds)
 		require.Empty(t, m.fault, "seed %d: %s", seed, m.story)
 	}
 }
@@ -71,11 +72,11 @@ func drawChanges(seed uint64) []change {
 	return append(list, change{"drain", r.IntN(2)})
 }
 
-func runChanges(t *testing.T, list []change) *changesModel {
-	m := &changesModel{byName: map[string]*tracked{}, visible: 2}
+func runChanges(t *testing.T, list []change, ranked bool) *changesModel {
+	m := &changesModel{byName: map[string]*tracked{}, ranked: ranked}
 	synctest.Test(t, func(t *testing.T) {
-		m.b = StartPopBroker(t, "")
-		m.b.CreateTopic("T", 2, 6)
+		m.b = StartPopBroker(t, fmt.Sprintf("useSeparateRetryQueue=%t\n", ranked))
+		m.resize(2)
 		m.b.CreateGroup("g", nil)
 		m.b.CreateGroup("other", nil)
 		for i := 0; i < len(list) && m.fault == ""; i++ {
@@ -98,13 +99,20 @@ func (m *changesModel) check(ok bool, format string, args ...any) {
 func (m *changesModel) step(c change) {
 	b, r := m.b, rand.New(rand.NewPCG(uint64(c.n), 1))
 	id := r.IntN(5) / 4 % m.visible
+	if m.ranked {
+		id = r.IntN(m.visible)
+	}
 	switch c.name {
 	case "send":
 		for range 2 + r.IntN(5) {
 			msg := &tracked{key: string(rune('a' + r.IntN(3))), queue: id, at: len(m.queues[id])}
+			props, to := codec.PropShardingKey+"\x01"+msg.key, id
+			if m.ranked { // the last queue also takes the higher priorities
+				msg.key, props, to = "", fmt.Sprint(codec.PropPriority, "\x01", id+(id+1)/m.visible*r.IntN(3)), 0
+			}
 			msg.name = fmt.Sprintf("%s%d@%d/%d", msg.key, len(m.byName), id, msg.at)
 			m.queues[id], m.byName[msg.name] = append(m.queues[id], msg), msg
-			b.MustSend("T", id, codec.PropShardingKey+"\x01"+msg.key, msg.name)
+			b.MustSend("T", to, props, msg.name)
 			m.tell(msg.name)
 		}
 	case "pop", "ordered":
@@ -184,7 +192,11 @@ func (m *changesModel) step(c change) {
 
 func (m *changesModel) resize(n int) {
 	m.visible = n
-	m.b.CreateTopic("T", int32(n), 6)
+	if m.ranked {
+		Permitted(m.b.T, m.b.Do(TopicRequest("T", int32(n), 6, "+message.type=PRIORITY")))
+	} else {
+		m.b.CreateTopic("T", int32(n), 6)
+	}
 }
 
 // move has the group begin a queue at an offset. Open messages of unordered pops still return.
@@ -214,6 +226,9 @@ func (m *changesModel) pull(id, most int) {
 }
 
 func (m *changesModel) pop(id, most int, ordered bool) int {
+	if m.ranked && !ordered {
+		id = -1
+	}
 	got, _ := PopAnswer(m.b.T, m.b.Do(PopRequest("T", id, most, modelInvisible, 0,
 		func(h *codec.PopMessageRequestHeader) { h.Order = ordered })))
 	for i, p := range got {
@@ -224,6 +239,9 @@ func (m *changesModel) pop(id, most int, ordered bool) int {
 		msg.repeats = msg.repeats || slices.ContainsFunc(m.held, func(old Popped) bool { // it is open in both ways
 			return old.Body == p.Body && (old.Receipt.ReviveQID == codec.PopOrderReviveQueue) != ordered
 		})
+		if m.ranked && !ordered && i > 0 && p.Topic == got[i-1].Topic {
+			m.check(msg.queue <= m.byName[got[i-1].Body].queue, "out of priority: %s after %s", msg.name, got[i-1].Body)
+		}
 		msg.unordered = msg.unordered || !ordered
 		for _, other := range m.queues[msg.queue] {
 			later := other.at > msg.at || ordered && p.Topic != "T" && other.unordered // retries have their own order
