@@ -161,7 +161,8 @@ func (q *Pull) servePopRetries(r *popRetries) bool {
 	if r.disturbed {
 		return false
 	}
-	if h.QueueOffset <= 0 || h.QueueOffset > q.svc.o.Store.MaxOffset(q.topic.Name, h.QueueID) || q.static.queue != nil {
+	if h.QueueOffset <= 0 || h.QueueOffset > q.svc.o.Store.MaxOffset(q.topic.Name, h.QueueID) ||
+		q.static.queue != nil && q.static.segment() != q.static.queue.Head {
 		return false
 	}
 	for source, from := range q.svc.unsent(groupTopic{q.group.Name, q.topic.Name}, r.arrived) {

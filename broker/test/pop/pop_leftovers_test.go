@@ -13,8 +13,17 @@ import (
 )
 
 func TestLitePullConsumerGetsTheRetriesOfPop(t *testing.T) {
+	t.Run("plain", func(t *testing.T) { testRetriesForLitePull(t, false) })
+	t.Run("static", func(t *testing.T) { testRetriesForLitePull(t, true) })
+}
+
+func testRetriesForLitePull(t *testing.T, static bool) {
 	synctest.Test(t, func(t *testing.T) {
 		b := startWithRetries(t, "serverChannelMaxIdleTimeSeconds=1000\n")
+		if static { // another broker has the second queue
+			Permitted(t, b.Do(StaticRequest(t, "T", 1, 1,
+				func(_ *codec.CreateTopicRequestHeader, d *body.TopicQueueMappingDetail) { d.TotalQueues = 2 })))
+		}
 		join := func() *Peer {
 			p, cd := b.Dial(), Consumer(t, "g", 1, "T *")
 			cd.ConsumeType = body.ConsumeActively
