@@ -218,7 +218,7 @@ func (b *Broker) buildServices(h inside.Hooks, crashed bool) error {
 		Offsets: b.offsets, Consumers: b.clients.Consumers(), Subscriptions: b.subscriptions, Clients: b.clients,
 		Delivery: b.delivery, Retries: b.retries, Escape: b.escape, Lite: b.lite, Durable: b.durable, PassedOver: b.passedOver,
 		Moved:   func() bool { return b.admit.Enter(codec.ReqPopMessage) != nil },
-		Crashed: b.state.origin.Crashed, OwedFrom: b.newQueues.OwedFrom,
+		Crashed: b.state.origin.Crashed, OwedFrom: b.newQueues.OwedFrom, StaticQueues: b.staticQueues,
 		HasReplicas: func() bool { return b.state.Logging() }})
 	if err := b.buildCluster(h, crashed); err != nil {
 		return err
@@ -306,7 +306,7 @@ func (b *Broker) buildPeers(h inside.Hooks) {
 	})
 	b.staticQueues = static.New(static.Options{
 		Config: b.o.Config, Clock: b.o.Clock, Log: b.log, Self: b.self, Tasks: b.tasks, Store: b.store, Statics: b.statics,
-		Offsets: b.offsets, Registrar: b.registrar,
+		Offsets: b.offsets, Resets: b.resets, Registrar: b.registrar,
 	})
 	notify := remoting.RebalanceNotifier(b.server)
 	b.clients = clients.New(clients.Options{

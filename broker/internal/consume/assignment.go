@@ -20,12 +20,12 @@ func (svc *Service) Assign(q *body.QueryAssignmentRequestBody) (*body.QueryAssig
 		return nil, err
 	}
 	var answer body.QueryAssignmentResponseBody
-	queues, err := svc.assignable(q.Topic)
+	mode, share := svc.RequestMode(q.Topic, q.ConsumerGroup)
+	queues, err := svc.assignable(q.Topic, mode)
 	if err != nil { // the client keeps what it has
 		svc.o.Log.Debug("assignment without route", "topic", q.Topic, "error", err)
 		return &answer, nil
 	}
-	mode, share := svc.RequestMode(q.Topic, q.ConsumerGroup)
 	if q.MessageModel != body.Broadcasting && svc.o.Config.Broker().ServerLoadBalancerEnable {
 		cg := svc.o.Consumers.Get(q.ConsumerGroup)
 		if cg == nil || q.StrategyName != body.StrategyAveragely &&
@@ -49,7 +49,7 @@ func (svc *Service) Assign(q *body.QueryAssignmentRequestBody) (*body.QueryAssig
 }
 
 // assignable returns the readable queues of a topic. A light queue has no route and lives on this broker.
-func (svc *Service) assignable(topicName string) ([]body.MessageQueue, error) {
+func (svc *Service) assignable(topicName string, mode body.MessageRequestMode) ([]body.MessageQueue, error) {
 	if codec.IsLMQ(topicName) {
 		return []body.MessageQueue{svc.o.Self.Queue(topicName, 0)}, nil
 	}
@@ -57,8 +57,29 @@ func (svc *Service) assignable(topicName string) ([]body.MessageQueue, error) {
 	if err != nil {
 		return nil, err
 	}
+	if len(route.TopicQueueMappingByBroker) > 0 && mode != body.ModePop {
+		return logicalQueues(route, topicName), nil
+	}
 	return readQueues(route, topicName), nil
 }
+
+// logicalQueues are the queues of a static topic as pulls name them. Java assigns the physical ones, so some of
+// these are never read.
+func logicalQueues(route *body.TopicRouteData, topicName string) (out []body.MessageQueue) {
+	for _, info := range route.TopicQueueMappingByBroker {
+		scope := info.Scope
+		if scope == codec.MetadataScopeGlobal {
+			scope = strings.TrimPrefix(scope, "__")
+		}
+		for id := int32(len(out)); id < min(info.TotalQueues, maxLogicalQueues); id++ {
+			out = append(out, body.MessageQueue{BrokerName: codec.LogicalQueueBrokerPrefix + scope, QueueID: id, Topic: topicName})
+		}
+	}
+	return out
+}
+
+// maxLogicalQueues bounds what a route can make the broker allocate.
+const maxLogicalQueues = 1 << 16
 
 // readQueues are the queues of a topic that can be read, sorted as clients sort them.
 func readQueues(route *body.TopicRouteData, topicName string) (out []body.MessageQueue) {

@@ -59,10 +59,11 @@ func (q *Pull) elsewhere() bool {
 }
 
 // toLogical translates the result of a read at a physical offset, and leads the client from one segment to the next.
-func (r *staticRead) toLogical(code int, at codec.QueueOffset, h *codec.PullResponse) int {
-	s := r.segment()
+func (r *staticRead) toLogical(code int, req *codec.PullMessageHeader, h *codec.PullResponse) int {
+	s, at := r.segment(), req.QueueOffset
 	exhausted := code != codec.RespSuccess && at >= h.MaxOffset && s != r.queue.Head
-	if code == codec.RespPullOffsetMoved && at < h.MinOffset && r.index > 0 {
+	arrives := at == h.NextBeginOffset && req.SysFlag&codec.PullFlagCommitOffset == 0 // where a reset has put this segment
+	if code == codec.RespPullOffsetMoved && (at < h.MinOffset || arrives) && r.index > 0 {
 		code = codec.RespPullRetryImmediately // a client that is told "moved" drops what it has of the segment before
 	}
 	r.delta = s.LogicOffset - s.StartOffset
@@ -92,7 +93,7 @@ func (q *Pull) forward() pullOutcome {
 			res.Remark, res.Cause = err.Error(), refusal.Newf(res.Code, "%v", err)
 		} else {
 			res.Header = codec.PullResponse{NextBeginOffset: got.NextBeginOffset, MinOffset: got.MinOffset, MaxOffset: got.MaxOffset}
-			if res.Code = read.toLogical(got.Code, h.QueueOffset, &res.Header); res.Code == codec.RespSuccess {
+			if res.Code = read.toLogical(got.Code, &h, &res.Header); res.Code == codec.RespSuccess {
 				res.Messages = new(zerocopy.Segments)
 				res.Messages.Add(zerocopy.Segment{Bytes: got.Body})
 			}

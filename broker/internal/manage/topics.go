@@ -27,6 +27,11 @@ func (svc *Service) updateTopics(list ...body.TopicConfig) error {
 		return err
 	}
 	for _, c := range list {
+		if err := checkMapped(&c, svc.o.Statics.Get(c.TopicName)); err != nil {
+			return err
+		}
+	}
+	for _, c := range list {
 		if old := svc.o.Topics.Get(c.TopicName); old != nil && svc.o.Statics.Get(old.Name) == nil {
 			// A queue may take sends before it becomes readable.
 			svc.o.NewQueues.Adding(old.Name, newqueues.Range(old.Config.ReadQueueNums, max(c.ReadQueueNums, c.WriteQueueNums)))
@@ -78,13 +83,8 @@ func (svc *Service) UpdateStaticTopic(c body.TopicConfig, d *body.TopicQueueMapp
 		return refusal.Newf(codec.RespInvalidParameter, "the mapping is for topic %q, the request for %q", d.Topic,
 			c.TopicName)
 	}
-	for id, items := range d.HostedQueues {
-		for _, it := range items {
-			if n := min(c.ReadQueueNums, c.WriteQueueNums); it.BrokerName == d.BrokerName && it.QueueID >= n {
-				return refusal.Newf(codec.RespInvalidParameter, "logical queue %d needs the physical queue %d, and there are %d",
-					id, it.QueueID, n)
-			}
-		}
+	if err := checkMapped(&c, d); err != nil {
+		return err
 	}
 	if old := svc.o.Topics.Get(c.TopicName); old != nil {
 		c.Attributes = old.Config.Attributes
@@ -96,6 +96,22 @@ func (svc *Service) UpdateStaticTopic(c body.TopicConfig, d *body.TopicQueueMapp
 		return err
 	}
 	return svc.o.StaticQueues.Seal(d.Topic)
+}
+
+// checkMapped refuses a topic that lacks a queue of its mapping, which may be nil.
+func checkMapped(c *body.TopicConfig, d *body.TopicQueueMappingDetail) error {
+	if d == nil {
+		return nil
+	}
+	for id, items := range d.HostedQueues {
+		for _, it := range items {
+			if n := min(c.ReadQueueNums, c.WriteQueueNums); it.BrokerName == d.BrokerName && it.QueueID >= n {
+				return refusal.Newf(codec.RespInvalidParameter, "logical queue %d needs the physical queue %d, and there are %d",
+					id, it.QueueID, n)
+			}
+		}
+	}
+	return nil
 }
 
 // storeStaticTopic stores the mapping first, because the topic's registration carries it.

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"skylark/broker/internal/registry"
+	"skylark/broker/internal/stale"
 	"skylark/broker/topic"
 	"skylark/client"
 	"skylark/codec"
@@ -74,7 +75,9 @@ func (svc *Service) startGroupsOf(addr, name string, queues int32) error {
 			continue
 		}
 		commits, err := svc.hasOffset(addr, group, name, queues)
-		if physical, _ := svc.ownQueues(name); commits {
+		if physical, _ := svc.ownQueues(name); commits && len(physical) == 0 { // any queue here has moved here
+			svc.await(1, stale.Subscriber{Group: group, Topic: name})
+		} else if commits {
 			err = svc.o.Offsets.StartAtBeginning(group, name, physical)
 		}
 		if err != nil {

@@ -18,9 +18,9 @@ func (batch *Batch) place(s *propertySummary, t *topic.Topic) error {
 	if priority, err := strconv.ParseUint(string(text), 10, 31); err == nil {
 		if _, fifo := m.Property(codec.PropShardingKey); fifo || held {
 			m.Properties = codec.RemoveProperty(nil, m.Properties, codec.PropPriority)
-		} else {
-			m.QueueID = min(int32(priority), max(t.Config.WriteQueueNums-1, 0))
-			batch.queueID = m.QueueID
+		} else if id := min(int32(priority), max(t.Config.WriteQueueNums-1, 0)); batch.static == nil ||
+			batch.static.ByHead[id] != nil { // no logical queue ends in the other queues of a static topic
+			m.QueueID, batch.queueID = id, id
 		}
 	}
 	name, ok := m.Property(codec.PropLiteTopic)

@@ -247,7 +247,8 @@ func (q *poll) serve(last bool, grant *rate.Grant) {
 	ends := svc.engine.Ends(q.req.Topic, q.req.Group, q.req.QueueID)
 	body := popBodies.Get().(*[]byte)
 	q.req.Buf = *body
-	resp, err := svc.engine.Pop(&q.req)
+	withheld := svc.withheld(&q.req)
+	resp, err := svc.popWithout(&q.req, withheld)
 	q.req.Buf = nil
 	taken := 0
 	if err == nil {
@@ -274,7 +275,7 @@ func (q *poll) serve(last bool, grant *rate.Grant) {
 	case last, began >= q.deadline:
 		q.reply(codec.RespPollingTimeout, store.GetNoMessageInQueue, resp)
 	default:
-		q.park(resp, ends)
+		q.park(resp, ends, withheld)
 	}
 }
 
@@ -282,7 +283,7 @@ func (q *poll) serve(last bool, grant *rate.Grant) {
 func (q *poll) wakeNext() { q.svc.engine.Polling().Notify(q.req.Topic, q.req.Group, q.req.QueueID) }
 
 // park parks the poll. ends is the state of its queues before they were read.
-func (q *poll) park(resp *pop.Response, ends int64) {
+func (q *poll) park(resp *pop.Response, ends int64, withheld []int32) {
 	svc := q.svc
 	w := &pop.Waiter{Topic: q.req.Topic, Group: q.req.Group, QueueID: q.req.QueueID,
 		Deadline: q.deadline - clock.Steady(svc.o.Clock) + svc.o.Clock.Millis(), Conn: q.conn.ID(), Fire: q.fire,
@@ -297,7 +298,8 @@ func (q *poll) park(resp *pop.Response, ends int64) {
 	}
 	svc.o.Clients.ForgetIfClosed(q.conn)
 	switch {
-	case q.isCanceled(), q.lite.HasReady(), svc.engine.FreedSince(resp):
+	case q.isCanceled(), q.lite.HasReady(), withheld == nil && svc.engine.FreedSince(resp),
+		withheld != nil && len(svc.withheld(&q.req)) < len(withheld):
 		svc.engine.Polling().Fire(w)
 	case resp.More:
 		q.wakeNext()

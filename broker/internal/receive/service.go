@@ -20,6 +20,7 @@ import (
 	"skylark/broker/internal/passedover"
 	"skylark/broker/internal/refusal"
 	"skylark/broker/internal/retries"
+	"skylark/broker/internal/static"
 	"skylark/broker/internal/tasks"
 	"skylark/broker/offset"
 	"skylark/broker/pop"
@@ -66,7 +67,8 @@ type Options struct {
 	Lite       *lite.Service
 	Durable    *durable.Waiter
 
-	Escape Peers
+	StaticQueues *static.Service // may be nil
+	Escape       Peers
 	// HasReplicas reports whether the broker shares its state through the log.
 	HasReplicas func() bool
 	// Crashed means that the last broker on this store was Skylark, and did not stop cleanly.

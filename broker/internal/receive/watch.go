@@ -3,6 +3,7 @@ package receive
 import (
 	"cmp"
 	"net/netip"
+	"slices"
 
 	"skylark/broker/conn"
 	"skylark/broker/internal/consume"
@@ -50,7 +51,11 @@ func (svc *Service) Watch(h *codec.NotificationRequestHeader, c reactor.Conn, ca
 			req.Filter = sub
 		}
 	}
-	has := func() bool { return svc.engine.Matches(req, cfg.MaxMessageFilterNumForNotification) }
+	has := func() bool {
+		return slices.ContainsFunc(svc.split(req, svc.withheld(req)), func(part *pop.Request) bool {
+			return svc.engine.Matches(part, cfg.MaxMessageFilterNumForNotification)
+		})
+	}
 	deadline := popDeadline(min(cmp.Or(h.BornTime, now), now), h.PollTime)
 	if got := has(); got || h.PollTime <= 0 || now >= deadline {
 		done(got, false)

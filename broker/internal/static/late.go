@@ -109,6 +109,11 @@ func (svc *Service) forwardLate(topic string, retired, logicalID int32) error {
 			if err := svc.resend(rec, logicalID); err != nil {
 				return err
 			}
+			for _, group := range svc.o.Offsets.GroupsOf(topic) { // those that have finished the queue get only the copy
+				if at, ok := svc.o.Offsets.Query(group, topic, retired); ok && at == rec.QueueOffset {
+					_ = svc.o.Offsets.Commit(netip.AddrPort{}, group, topic, retired, at+1) // it has its entry
+				}
+			}
 			return svc.passed(topic, retired, rec.QueueOffset+1)
 		})
 		if err == nil {

@@ -71,8 +71,9 @@ func (svc *Service) SearchOffset(q *statictopic.Queue, millis int64, upper bool)
 	return after, nil
 }
 
-// ConsumerOffset returns a group's offset in the newest segment in which it has one. Without any, the broker of the first
-// segment decides as for a plain queue; local does that here.
+// ConsumerOffset returns a group's offset in the newest segment in which it has one. An offset at a segment's start does not
+// prove that the group has come so far, since resets and pops set one in every physical queue. Without any offset, the
+// broker of the first segment decides as for a plain queue; local does that here.
 func (svc *Service) ConsumerOffset(q *statictopic.Queue, h codec.QueryConsumerOffsetRequestHeader,
 	local func(*codec.QueryConsumerOffsetRequestHeader) (codec.QueueOffset, error)) (codec.QueueOffset, error) {
 	for i := range slices.Backward(q.Segments) {
@@ -81,8 +82,17 @@ func (svc *Service) ConsumerOffset(q *statictopic.Queue, h codec.QueryConsumerOf
 		switch at, found, err := s.progress(h.ConsumerGroup, orStart); {
 		case err != nil:
 			return 0, err
-		case found:
+		case found && at > s.Physical(0):
 			return s.logicalProgress(at)
+		case found:
+			at, behind, err := svc.unfinished(q, i, h.ConsumerGroup, false)
+			if !behind {
+				return s.Start(), err
+			}
+			svc.mu.Lock()
+			defer svc.mu.Unlock()
+			delete(svc.aligned, reader{q, h.ConsumerGroup})
+			return at, nil
 		}
 	}
 	if s := svc.segment(q, 0); s.local {
@@ -91,6 +101,28 @@ func (svc *Service) ConsumerOffset(q *statictopic.Queue, h codec.QueryConsumerOf
 		return s.Logical(at), err
 	}
 	return 0, refusal.New(codec.RespQueryNotFound, "the group has no offset in this queue")
+}
+
+// unfinished returns the first offset that a group has left in the first n segments. Unless all is set, the segments before
+// its first offset do not count.
+func (svc *Service) unfinished(q *statictopic.Queue, n int, group string, all bool) (codec.QueueOffset, bool, error) {
+	for i := range n {
+		s := svc.segment(q, i)
+		at, found, err := s.progress(group, false)
+		if err != nil {
+			return 0, false, err
+		} else if all = all || found; !all {
+			continue
+		}
+		first, end, err := s.bounds()
+		if err == nil {
+			at, err = s.logicalProgress(at)
+		}
+		if at = max(at, s.Logical(first)); err != nil || at < min(s.Logical(end), q.Segments[i+1].Start()) {
+			return at, err == nil, err
+		}
+	}
+	return 0, false, nil
 }
 
 // logicalProgress translates a stored consumer offset. Java stores the one that comes with a pull untranslated; taken for
@@ -104,15 +136,44 @@ func (s segment) logicalProgress(stored codec.QueueOffset) (codec.QueueOffset, e
 	return s.Logical(stored), nil
 }
 
-// Commit stores a group's offset with its segment; local does that here.
+// Commit stores a group's offset with its segment; local does that here. When the group has changed segments, the earlier
+// ones are finished and the later ones begin anew, so that the lag and the pops of each agree with the logical offset.
 func (svc *Service) Commit(q *statictopic.Queue, h codec.UpdateConsumerOffsetRequestHeader,
 	local func(*codec.UpdateConsumerOffsetRequestHeader) error) error {
-	s := svc.segment(q, q.Find(h.CommitOffset))
-	if h.QueueID = s.QueueID; h.CommitOffset >= 0 { // a negative one is refused
-		h.CommitOffset = s.Physical(h.CommitOffset)
-	}
-	if s.local {
+	commit := func(s segment, at codec.QueueOffset) error {
+		if !s.local {
+			return s.commit(h.ConsumerGroup, at)
+		}
+		h := h
+		h.QueueID, h.CommitOffset = s.QueueID, at
 		return local(&h)
 	}
-	return s.commit(h.ConsumerGroup, h.CommitOffset)
+	current, at := svc.segment(q, q.Find(h.CommitOffset)), h.CommitOffset
+	if at >= 0 { // a negative one is refused
+		at = current.Physical(at)
+	}
+	if err := commit(current, at); err != nil || len(q.Segments) == 1 || !svc.enters(reader{q, h.ConsumerGroup}, current.Gen) {
+		return err
+	}
+	for i := range q.Segments { // what fails here is repeated after trimInterval
+		if s := svc.segment(q, i); s.Gen < current.Gen {
+			if end, err := s.end(); err == nil {
+				_ = commit(s, end)
+			}
+		} else if s.Gen > current.Gen {
+			if at, _, _ := s.progress(h.ConsumerGroup, false); at > s.Physical(0) {
+				_ = commit(s, s.Physical(0))
+			}
+		}
+	}
+	return nil
+}
+
+// enters notes the segment of a group's commit, and reports whether that of the last one is another or unknown.
+func (svc *Service) enters(r reader, gen int32) bool {
+	svc.mu.Lock()
+	defer svc.mu.Unlock()
+	last, known := svc.aligned[r]
+	svc.aligned[r] = gen
+	return !known || last != gen
 }

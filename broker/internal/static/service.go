@@ -34,6 +34,7 @@ type Options struct {
 	Store     Store
 	Statics   *statictopic.Manager
 	Offsets   *offset.Manager
+	Resets    interface{ Version() uint64 }
 	Registrar interface {
 		Client() *client.Client
 		Context() context.Context
@@ -68,11 +69,21 @@ type Service struct {
 	mu       sync.Mutex
 	routes   map[string]*body.TopicRouteData
 	routesAt int64
+	// These two only save questions to other brokers, and are cleared every trimInterval.
+	aligned map[reader]int32 // the Gen of the segment of the last commit
+	gates   map[reader]*gate
+}
+
+// reader is a consumer group in a queue that has moved. A change of the mapping makes it a new one.
+type reader struct {
+	queue *statictopic.Queue
+	group string
 }
 
 // New returns a service that does no background work before Start.
 func New(o Options) *Service {
-	return &Service{o: o, calls: tasks.NewPool(maxCalls, maxQueuedCalls), routes: map[string]*body.TopicRouteData{}}
+	return &Service{o: o, calls: tasks.NewPool(maxCalls, maxQueuedCalls), routes: map[string]*body.TopicRouteData{},
+		aligned: map[reader]int32{}, gates: map[reader]*gate{}}
 }
 
 // Close waits for what Go has accepted.

@@ -27,6 +27,12 @@ func (svc *Service) Start() {
 		}
 	}
 	svc.every(followUpInterval, svc.followUp)
+	svc.o.Tasks.Every(trimInterval, func() {
+		svc.mu.Lock()
+		defer svc.mu.Unlock()
+		clear(svc.aligned)
+		clear(svc.gates)
+	})
 	svc.every(trimInterval, func(_ string, m *statictopic.Mapping) (err error) {
 		for _, q := range m.Queues {
 			err = errors.Join(err, svc.Trim(q))

@@ -1,0 +1,167 @@
+package operations_test
+
+import (
+	"fmt"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	. "skylark/broker/internal/brokertest"
+	"skylark/broker/internal/stale"
+	"skylark/codec"
+	"skylark/codec/body"
+)
+
+// movedWithBacklog has moved a queue from A to B. The group g has consumed a, and b, c and d wait: only d is on B.
+func movedWithBacklog(t *testing.T, conf string) *StaticCluster {
+	c := NewStaticCluster(t, PopConf+conf)
+	c.A.CreateGroup("g", nil)
+	c.B.CreateGroup("g", nil)
+	for _, text := range []string{"a", "b", "c"} {
+		c.Send(c.A, text)
+	}
+	c.A.Commit("g", "T", 1, 1)
+	c.BeginMove(c.A, c.B)
+	c.Place(c.B, 100)
+	c.Send(c.B, "d")
+	return c
+}
+
+// resume returns what a new member of g pulls. It commits nothing.
+func resume(t *testing.T, leader *Instance) []string {
+	at, err := strconv.Atoi(leader.MustCall(codec.ReqQueryConsumerOffset,
+		&codec.QueryConsumerOffsetRequestHeader{ConsumerGroup: "g", Topic: "T", QueueID: 1}, nil).Get("offset"))
+	require.NoError(t, err)
+	got, _ := leader.PullOn(1, codec.QueueOffset(at))
+	return got
+}
+
+func resetBoth(c *StaticCluster, millis int64) {
+	for _, b := range []*Instance{c.B, c.A} {
+		b.MustCall(codec.ReqInvokeBrokerToResetOffset,
+			&codec.ResetOffsetRequestHeader{Group: "g", Topic: "T", QueueID: -1, Timestamp: millis}, nil)
+	}
+}
+
+func popStatic(b *Instance, wait time.Duration, ordered bool) []Popped {
+	got, _ := PopAnswer(b.T, b.Do(PopRequest("T", -1, 32, time.Hour, wait, func(h *codec.PopMessageRequestHeader) {
+		h.Order, h.InitMode = ordered, codec.ConsumeInitModeMax
+	})))
+	return got
+}
+
+func TestPullsResumeAcrossAMove(t *testing.T) {
+	f := func(name string, change func(*StaticCluster), want ...string) {
+		t.Run(name, func(t *testing.T) {
+			c := movedWithBacklog(t, "")
+			change(c)
+			require.EqualValues(t, len(want), c.A.LagOf("g")+c.B.LagOf("g"))
+			require.Equal(t, want, resume(t, c.B))
+		})
+	}
+	f("reset to the beginning", func(c *StaticCluster) { resetBoth(c, 0) }, "a", "b", "c", "d")
+	f("reset to the end", func(c *StaticCluster) { resetBoth(c, -1) })
+	f("reset after the move was passed", func(c *StaticCluster) {
+		c.B.Commit("g", "T", 1, 101)
+		resetBoth(c, 0)
+		c.B.Commit("g", "T", 1, 100) // as a push consumer does when it hears of it
+	}, "a", "b", "c", "d")
+	f("commit at the move", func(c *StaticCluster) { c.B.Commit("g", "T", 1, 100) }, "d")
+	f("commit after the move", func(c *StaticCluster) { c.B.Commit("g", "T", 1, 101) })
+	f("seek to before the move", func(c *StaticCluster) {
+		c.B.Commit("g", "T", 1, 101)
+		c.B.Commit("g", "T", 1, 2)
+	}, "c", "d")
+}
+
+func TestChangeToPullsKeepsTheBacklogBeforeAMove(t *testing.T) {
+	c := movedWithBacklog(t, "")
+	popStatic(c.B, time.Second/2, false)
+	require.Equal(t, []string{"b", "c", "d"}, resume(t, c.B))
+}
+
+// A client that is told "moved" drops the messages that it has fetched and not consumed.
+func TestResetDoesNotStrikeAgainAtAMove(t *testing.T) {
+	c := movedWithBacklog(t, "")
+	resetBoth(c, 0)
+	answer, h := c.B.Pull("T", 1, 1)
+	require.Equal(t, []any{codec.RespPullOffsetMoved, codec.QueueOffset(0)}, []any{answer.Code, h.NextBeginOffset})
+	c.B.Pull("T", 1, 0)
+	answer, h = c.B.Pull("T", 1, 100)
+	require.Equal(t, []any{codec.RespPullRetryImmediately, codec.QueueOffset(100)}, []any{answer.Code, h.NextBeginOffset})
+	answer, _ = c.B.Pull("T", 1, 100)
+	require.Equal(t, []string{"d"}, Bodies(t, answer))
+}
+
+func TestPopsKeepTheOrderAcrossAMove(t *testing.T) {
+	for _, scope := range []string{"queue", "key"} {
+		t.Run(scope, func(t *testing.T) {
+			c := movedWithBacklog(t, "")
+			c.A.SetOrderScope(scope)
+			c.B.SetOrderScope(scope)
+			open := popStatic(c.A, 0, true)
+			require.Equal(t, []string{"b", "c"}, PopTexts(open))
+			c.A.MustAck(open[0])
+			require.Empty(t, PopTexts(popStatic(c.B, time.Second/2, true)), "c is open")
+			require.Equal(t, "false", c.B.MustCall(codec.ReqNotification,
+				&codec.NotificationRequestHeader{ConsumerGroup: "g", Topic: "T", QueueID: -1, Order: true}, nil).Get("hasMsg"))
+			c.A.MustAck(open[1])
+			require.Equal(t, []string{"d"}, PopTexts(popStatic(c.B, time.Minute, true)))
+		})
+	}
+}
+
+func TestPopsBeginAMovedQueueAtItsFirstMessage(t *testing.T) {
+	c := movedWithBacklog(t, "initPopOffsetByCheckMsgInMem=false\n")
+	c.Send(c.B, "e")
+	c.B.Eventually(func() bool { return c.B.Stale.Awaits(stale.Subscriber{Group: "g", Topic: "T"}) }) // it asks A
+	require.Equal(t, []string{"b", "c"}, PopTexts(popStatic(c.A, 0, false)))
+	require.Equal(t, []string{"d", "e"}, PopTexts(popStatic(c.B, time.Minute, false)))
+}
+
+func TestForwardedMessageIsNoLagAtTheFormerBroker(t *testing.T) {
+	c := NewStaticCluster(t, "")
+	half := c.A.MustSend("T", 1, "TRAN_MSG\x01true\x02PGROUP\x01pg", "late")
+	c.A.Commit("G", "T", 1, 0)
+	c.BeginMove(c.A, c.B)
+	c.Place(c.B, 100)
+	c.A.MustCall(codec.ReqEndTransaction, &codec.EndTransactionRequestHeader{ProducerGroup: "pg",
+		CommitLogOffset: LogOffset(t, half), CommitOrRollback: codec.SysFlagTransactionCommit}, nil)
+	c.A.Eventually(func() bool { return c.A.Offsets.Offsets(codec.SystemGroupPrefix+"STATIC_TOPIC", "T")[0] == 1 })
+	require.Zero(t, c.A.LagOf("G"))
+}
+
+func TestAssignmentOfAStaticTopic(t *testing.T) {
+	c := movedWithBacklog(t, "")
+	c.B.Dial().Beat("c", Consumer(t, "g", 1, "T *"))
+	assigned := func() (queues []string) {
+		var got body.QueryAssignmentResponseBody
+		require.NoError(t, body.Decode(c.B.CallJSON(codec.ReqQueryAssignment, nil, &body.QueryAssignmentRequestBody{ClientID: "c",
+			ConsumerGroup: "g", Topic: "T", StrategyName: body.StrategyAveragely, MessageModel: body.Clustering}).Body, &got))
+		for _, a := range *got.MessageQueueAssignments {
+			queues = append(queues, fmt.Sprint(a.MessageQueue.BrokerName, " ", a.MessageQueue.QueueID))
+		}
+		return queues
+	}
+	c.B.Registrar.RegisterAll()
+	require.Equal(t, []string{"__syslo__global__ 0", "__syslo__global__ 1"}, assigned(), "pulls name logical queues")
+	require.NoError(t, c.B.Modes.Set(&body.SetMessageRequestModeRequestBody{Topic: "T", ConsumerGroup: "g",
+		Mode: body.ModePop}))
+	require.Equal(t, []string{"broker-a -1", "broker-b -1"}, assigned())
+}
+
+func TestUpdateKeepsTheQueuesOfAStaticTopic(t *testing.T) {
+	c := movedWithBacklog(t, "")
+	require.Equal(t, codec.RespInvalidParameter, c.B.Do(TopicRequest("T", 2, 6, "")).Code)
+	require.Equal(t, []string{"b", "c", "d"}, resume(t, c.B))
+	c.B.CreateTopic("T", 3, codec.PermRead)
+}
+
+func TestPriorityLeadsIntoNoUnreadQueueOfAStaticTopic(t *testing.T) {
+	c := movedWithBacklog(t, "")
+	c.B.MustSend("T", 1, codec.PropPriority+"\x010", "e")
+	c.B.Eventually(func() bool { return c.B.Store().MaxOffset("T", 0)+c.B.Store().MaxOffset("T", 2) == 2 })
+	require.Equal(t, []string{"b", "c", "d", "e"}, resume(t, c.B))
+}
