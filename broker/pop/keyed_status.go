@@ -22,7 +22,7 @@ type KeyOrder struct {
 
 // addKeyed adds the queues that are ordered by key to the result of Unacked.
 func (s *Service) addKeyed(out map[GroupQueue]Unacked, group string, from codec.QueueOffset) {
-	t, set := s.table.Load(), s.o.Settings()
+	t, set, unfinished := s.table.Load(), s.o.Settings(), map[GroupQueue][2][]codec.QueueOffset{}
 	t.eachKeyed(func(d *deliveries) {
 		k, key := d.keyed, GroupQueue{d.topic, d.group, d.queueID}
 		if group != "" && d.group != group || !s.standsAt(d.queueKey, k.Floor()) {
@@ -31,24 +31,29 @@ func (s *Service) addKeyed(out map[GroupQueue]Unacked, group string, from codec.
 		u, first := out[key], s.o.Store.MinOffset(d.topic, d.queueID)
 		u.Ordered, u.ByKey = true, &KeyOrder{Next: k.Next, Open: u.Count, FirstHeld: -1, Full: t.isFull(k, &set)}
 		var oldest *keyorder.Message // that is held
+		var open, held []codec.QueueOffset
 		for m := range k.All {
 			switch {
 			case m.Offset < first || m.Acked:
 			case m.Pop == nil:
-				if u.ByKey.Held++; u.ByKey.FirstHeld < 0 && m.Offset >= from {
+				if held = append(held, m.Offset); u.ByKey.FirstHeld < 0 && m.Offset >= from {
 					u.ByKey.FirstHeld = m.Offset
 				}
 				if oldest = cmp.Or(oldest, m); m.Key != oldest.Key && k.IsFree(m) {
 					u.ByKey.Free++
 				}
 			default:
-				if u.ByKey.Open++; m.Offset >= from {
+				if open = append(open, m.Offset); m.Offset >= from {
 					u.add(m.Offset)
 				}
 			}
 		}
-		out[key] = u
+		out[key], unfinished[key] = u, [2][]codec.QueueOffset{open, held}
 	})
+	for q, offsets := range unfinished { // without the locks, since it may read the disk
+		k := out[q].ByKey
+		k.Open, k.Held = k.Open+s.countStored(q, offsets[0]), s.countStored(q, offsets[1])
+	}
 }
 
 // BlockedKey is a message group whose first unfinished message has failed, or has been with a consumer for a while.

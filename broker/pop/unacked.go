@@ -2,6 +2,7 @@ package pop
 
 import (
 	"skylark/codec"
+	"skylark/internal/shared/compacted"
 	"skylark/store"
 )
 
@@ -73,24 +74,22 @@ func (s *Service) Unacked(group string, from codec.QueueOffset) map[GroupQueue]U
 			next, _ := s.Position(k.topic, k.group, k.queueID)
 			first = max(first, next)
 		}
-		u.AckedAhead = s.countStored(k, acked, max(first, from))
+		var later []codec.QueueOffset
+		for _, at := range acked {
+			if at := codec.QueueOffset(at); at >= max(first, from) {
+				later = append(later, at)
+			}
+		}
+		u.AckedAhead = s.countStored(q, later)
 		out[q] = u
 	}
 	return out
 }
 
-// countStored counts those of some offsets, from first on, whose messages no compaction has removed.
-func (s *Service) countStored(k queueKey, offsets []int64, first codec.QueueOffset) (n int64) {
-	st, ok := s.o.Store.(*store.MessageStore)
-	sparse := ok && st.CompactedAway(k.topic, k.queueID, first) > 0
-	for _, offset := range offsets {
-		if at := codec.QueueOffset(offset); at >= first && sparse {
-			_ = s.visitMessage(k, at, func(*codec.Record) { n++ }) // in doubt, the lag is too high
-		} else if at >= first {
-			n++
-		}
-	}
-	return n
+// countStored counts those of some ascending offsets whose messages no compaction has removed. It may wait for the disk.
+func (s *Service) countStored(q GroupQueue, offsets []codec.QueueOffset) int64 {
+	st, _ := s.o.Store.(*store.MessageStore)
+	return int64(len(offsets)) - compacted.Count(st, q.Topic, q.QueueID, offsets)
 }
 
 // openOffsets lists the invisible messages of unordered pops, of one group or with "" of all. A slave leaves out the check

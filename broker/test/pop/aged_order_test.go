@@ -66,11 +66,7 @@ func TestOrderedGroupResumesAfterItsLogFileIsGone(t *testing.T) {
 							b = b.Kill()
 						}
 						want := strings.Fields(c.want)
-						if c.name == "compacted" && scope == "key" { // a held message counts until a pop finds it gone
-							require.GreaterOrEqual(t, b.LagOf("g"), int64(len(want)))
-						} else {
-							require.EqualValues(t, len(want), b.LagOf("g"))
-						}
+						require.EqualValues(t, len(want), b.LagOf("g"))
 						require.Positive(t, firstQueue(b).LagMillis)
 						require.Equal(t, want, consumeInOrder(b))
 						require.Zero(t, b.LagOf("g"))
@@ -101,6 +97,7 @@ func TestAbandonedOrderedMessageIsGone(t *testing.T) {
 					b.ExpireFirstLogFile()
 					Elapse(10 * time.Second)
 					q := firstQueue(b)
+					require.EqualValues(t, 1, q.Lag)
 					require.Greater(t, q.LagMillis, 26*time.Hour.Milliseconds())
 					if scope == "key" {
 						require.Equal(t, "a", q.ByKey.Blocked[0].Key)

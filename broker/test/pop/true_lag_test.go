@@ -1,6 +1,7 @@
 package pop_test
 
 import (
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -41,5 +42,25 @@ func TestLagLeavesOutWhatWasCompacted(t *testing.T) {
 			b.Commit("g", "A", 0, at)
 			require.Equal(t, want, b.LagOf("g"), "from %d", at)
 		}
+	})
+}
+
+func TestLagLeavesOutHeldMessagesThatWereCompacted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, _ := StartWaiting(t, ExpiringConf+"compactionScheduleInternal=1000\n")
+		b.RemoveTopic("T")
+		Permitted(t, b.CreateWithAttributes("T", "+cleanup.policy=COMPACTION"))
+		b.SetOrderScope("key")
+		sendVersions(b, "T", "a0 b1 "+strings.Repeat("a2 ", 100)+"b1")
+		b.FinishLogFile()
+		sendVersions(b, "T", "a3")
+		open := append(expectOrdered(b, 1, "a0"), expectOrdered(b, 1, "b1")...)
+		require.Empty(t, b.PopOrdered("", 1))
+		ackEach(b, open) // or they would keep their log file
+		b.ExpireFirstLogFile()
+		Elapse(10 * time.Second)
+		q := firstQueue(b)
+		require.Equal(t, q.End, q.Delivered)
+		require.Equal(t, [2]int64{3, 3}, [2]int64{q.Lag, q.Ready()}, "the last a2, the last b1 and a3")
 	})
 }
