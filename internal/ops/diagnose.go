@@ -96,15 +96,16 @@ type Diagnosis struct {
 func (d *Diagnosis) add(cause Cause, queues []Progress, template string, values ...any) *Finding {
 	e := explanations[cause]
 	f := Finding{Cause: cause, Summary: e.summary, Advice: e.advice, Template: template, Queues: queues}
-	var pairs []string
+	format, args := template, []any{}
 	for i, v := range values {
 		text := fmt.Sprint(v)
 		if n, ok := v.(float64); ok {
 			text = fmt.Sprintf("%.1f", n)
 		}
-		f.Values, pairs = append(f.Values, text), append(pairs, fmt.Sprintf("{%d}", i), text)
+		f.Values, args = append(f.Values, text), append(args, text)
+		format = strings.ReplaceAll(format, fmt.Sprintf("{%d}", i), fmt.Sprintf("%%[%d]v", i+1))
 	}
-	f.Detail = strings.NewReplacer(pairs...).Replace(template)
+	f.Detail = phrasef(format, args...).Error()
 	d.Findings = append(d.Findings, f)
 	return &d.Findings[len(d.Findings)-1]
 }

@@ -14,7 +14,7 @@ type Phrase = wording.Phrase
 type phrase = wording.Text
 
 // phrasef formats a part of another text.
-func phrasef(format string, args ...any) *phrase { return wording.Textf(format, args...) }
+func phrasef(format string, args ...any) *phrase { return wording.Countf(format, args...) }
 
 func joinPhrase[T any](items []T, separator string) *phrase { return wording.Join(items, separator) }
 

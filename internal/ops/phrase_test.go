@@ -25,6 +25,24 @@ func TestPhrasesKeepArgumentsApart(t *testing.T) {
 	}, s.Phrases(Invalidf("%q is wrong", "x; y")))
 }
 
+func TestACountOfOneHasASingularAndTheSameID(t *testing.T) {
+	for format, want := range map[string]string{
+		"reset %s in %d queues":      "reset 1 queues in 1 queue",
+		"%s: %d unread messages":     "1 queues: 1 unread message",
+		"%s: %d dead letters, 1 day": "1 queues: 1 dead letter, 1 day",
+		"%s: %d messages are ahead":  "1 queues: 1 message is ahead",
+		"%s: queue %d holds topics":  "1 queues: queue 1 holds topics",
+	} {
+		s := NewSession(Target{})
+		require.Equal(t, want, s.textf(format, "1 queues", 1))
+		many := s.textf(format, "1 queues", 11)
+		require.Equal(t, fmt.Sprintf(format, "1 queues", 11), many)
+		require.Equal(t, s.Phrases(nil)[many].ID, s.Phrases(nil)[want].ID)
+	}
+	var d Diagnosis
+	require.Equal(t, "1 message waits behind 100%", d.add(BlockedKeys, nil, "{0} messages wait behind {1}", 1, "100%").Detail)
+}
+
 func TestPhrasesRepeatAnIndexedArgument(t *testing.T) {
 	require.Equal(t, map[string]Phrase{
 		`a has b; add "a" b`: {ID: "{} has {}; add {} {}", Args: []string{"a", "b", `"a"`, "b"}},

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -37,6 +38,28 @@ func Textf(format string, args ...any) *Text {
 		if inner := find(arg); inner != nil {
 			t.inner = append(t.inner, inner)
 		}
+	}
+	return t
+}
+
+// counted matches a verb of fmt, the plural that it counts, and a verb of English that depends on it.
+var counted = regexp.MustCompile(`%(?:d|\[\d\]v) (?:dead |more |unread )?(?:byte|group|letter|message|minute|queue|topic)` +
+	`(s are|s wait|s)\b`)
+
+var singulars = map[string]string{"s are": " is", "s wait": " waits"}
+
+// Countf is Textf with a singular after each count of 1. The id keeps the plural, so one translation serves all counts.
+// Since the id does not give the text then, it is not for texts that Attach sends.
+func Countf(format string, args ...any) *Text {
+	english := format
+	for _, m := range slices.Backward(counted.FindAllStringSubmatchIndex(format, -1)) {
+		if before := split(format[:m[2]], args).Args; len(before) > 0 && before[len(before)-1] == "1" {
+			english = english[:m[2]] + singulars[format[m[2]:m[3]]] + english[m[3]:]
+		}
+	}
+	t := Textf(english, args...)
+	if english != format {
+		t.phrase = split(format, args)
 	}
 	return t
 }

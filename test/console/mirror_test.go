@@ -13,7 +13,7 @@ func TestMirror(t *testing.T) {
 	b.see("cycle")
 	b.enter("from", source.Namesrv)
 	b.click("Check")
-	b.see("mirror 1 topics from broker-a")
+	b.see("mirror 1 topic from broker-a")
 	b.click("Confirm")
 	b.see("read-only here", "orders broker-a mirrored")
 	b.picture("mirror")

@@ -21,7 +21,7 @@ func TestMirror(t *testing.T) {
 	s.expect(ExitUsage, create+"wrong", "a right is missing")
 	s.expect(ExitUsage, create+"secret --map broker-a=other", "broker-a has no counterpart")
 	s.expect(ExitNotFound, create+"secret --map broker-b=broker-a", "did you mean broker-a")
-	s.ok(create+"secret --topics orders,nothing* --dry-run", "mirror 1 topics from broker-a +planned", "matches nothing")
+	s.ok(create+"secret --topics orders,nothing* --dry-run", "mirror 1 topic from broker-a +planned", "matches nothing")
 	require.NotContains(t, s.ok("mirror list"), "move")
 
 	s.input = "secret\n"

@@ -4,7 +4,7 @@ import {charts} from '../chart.js';
 import {badge, button, card, facts, fill, go, groupLink, h, heading, link, linkButton, live, notice, topicLink} from '../dom.js';
 import {attributeField, changed, changeDialog, instant, withAttributes} from '../form.js';
 import {count, duration, rate, yesNo} from '../format.js';
-import {t} from '../i18n.js';
+import {language, t} from '../i18n.js';
 import {pagedTable, searchList, table} from '../table.js';
 import {clientLink} from './clients.js';
 
@@ -66,10 +66,11 @@ function skip(group, {topic, broker, queue, committed}) {
     args: () => ({group, topic, queue, toOffset: committed + 1})});
 }
 
-function finding(group, {cause, summary, advice, template, values = [], queues = []}) {
+function finding(group, {cause, summary, advice, detail, template, values = [], queues = []}) {
   const tone = {'healthy': 'good', 'catching-up': 'info', 'broadcasts': 'info'}[cause] ?? 'warn';
   const named = ['stuck-ordered-message', 'stuck-message', 'unowned-queue'].includes(cause) ? queues.slice(0, 8) : [];
-  return notice(tone, h('b', t(summary)), advice && h('p', t(advice)), template && h('p.soft', t(template, ...values)),
+  return notice(tone, h('b', t(summary)), advice && h('p', t(advice)),
+    template && h('p.soft', language === 'en' ? detail : t(template, ...values)),
     named.map(q => h('p.row', nextMessage(`${q.topic} / ${q.broker} / ${q.queue} @ ${q.committed}`, q),
       q.skippable && button(t('Skip this message'), () => skip(group, q)))));
 }
