@@ -176,9 +176,10 @@ func (s *Session) recentRetries(ctx context.Context, g *Group) (n int64) {
 
 // movement sorts the queues that still have messages of the first observation.
 type movement struct {
-	unowned, limited, stuck, held, hot, slow []Progress
-	in, out                                  int64 // all queues
-	slowIn, slowOut                          int64
+	unreadable, unowned, limited, stuck, held, hot, slow []Progress
+	in, out                                              int64 // all queues
+	slowIn, slowOut                                      int64
+	served                                               map[string]bool // the brokers at which the group has finished messages
 }
 
 // heldBack reports whether requests have waited for a broker's limit between two observations.
@@ -200,20 +201,24 @@ func (g *Group) filters(topic string) bool {
 
 // hasFinishedMost reports whether a concurrent owner holds only a small part of what it has pulled beyond its offset. With a
 // filter the rest may never have been delivered, so it must hold fewer messages than a client has threads by default.
+// An old message that is the only one counts too.
 func (g *Group) hasFinishedMost(q Progress) bool {
 	const defaultThreads = 20
-	return q.held > 0 && 2*q.held <= q.InFlight && (q.held < defaultThreads || !g.filters(q.Topic))
+	return q.held > 0 && 2*q.held <= q.InFlight && (q.held < defaultThreads || !g.filters(q.Topic)) ||
+		q.held == 1 && q.Lag == 1 && q.LagSeconds >= skipAfter.Seconds()
 }
 
 // keepsOnePopOpen reports whether the same old message was open in both observations, while most later ones are finished.
 // A retry may only be waiting out its delay.
 func keepsOnePopOpen(was, q Progress) bool {
 	return was.firstUnacked != nil && q.firstUnacked != nil && *was.firstUnacked == *q.firstUnacked && !q.Ordered &&
-		!codec.IsRetryTopic(q.Topic) && q.LagSeconds >= skipAfter.Seconds() && 2*q.InFlight <= int64(q.Committed-*q.firstUnacked)
+		!codec.IsRetryTopic(q.Topic) && q.LagSeconds >= skipAfter.Seconds() &&
+		(q.InFlight == 1 || 2*q.InFlight <= int64(q.Committed-*q.firstUnacked))
 }
 
 func compare(before, after *Group, storm bool) (m movement) {
 	earlier := map[body.MessageQueue]Progress{}
+	m.served = map[string]bool{}
 	for _, q := range before.Queues {
 		earlier[q.key()] = q
 	}
@@ -224,12 +229,14 @@ func compare(before, after *Group, storm bool) (m movement) {
 		}
 		in := int64(max(q.End-was.End, 0))
 		out := max(in-(q.Lag-was.Lag), 0)
-		m.in, m.out = m.in+in, m.out+out
+		m.in, m.out, m.served[q.Broker] = m.in+in, m.out+out, m.served[q.Broker] || out > 0
 		switch {
 		case !storm && q.Lag-q.InFlight <= in && keepsOnePopOpen(was, q):
 			q.Committed = *q.firstUnacked
 			m.held = append(m.held, q)
 		case out >= was.Lag, q.firstHeld >= was.End:
+		case out == 0 && q.unreadable:
+			m.unreadable = append(m.unreadable, q)
 		case out == 0 && q.Owner == "" && !q.Popped && after.ownersKnown:
 			m.unowned = append(m.unowned, q)
 		case heldBack(before, after, q.Broker) && (out > 0 || !q.Ordered || q.InFlight == 0 || was.InFlight == 0):
@@ -237,7 +244,7 @@ func compare(before, after *Group, storm bool) (m movement) {
 		case out > 0 && out <= in && hasHotKey(was, q, in):
 			m.hot = append(m.hot, q)
 		case after.Conflict != "" && !q.busy, after.onlyOffsetTrails(q):
-		case q.ByKey != nil && (q.ByKey.Full || q.Lag-q.behindBlockedKeys() <= in):
+		case q.ByKey != nil && (q.ByKey.Full || q.waitsOnlyForBlockedKeys(in)):
 		case out == 0 && q.Ordered && q.ByKey == nil && q.busy && was.busy:
 			q.Skippable = q.awaited && was.awaited && q.Committed == was.Committed && q.stalled >= skipAfter
 			m.stuck = append(m.stuck, q)
@@ -269,6 +276,7 @@ func diagnose(before, after *Group, window time.Duration, retries int64) *Diagno
 		d.addBlockedKeys(after)
 		return d
 	}
+	d.addUnreadable(m.unreadable)
 	if len(after.differing) == 2 {
 		d.add(UnequalSubscriptions, nil, "clients {0} and {1}", after.differing[0], after.differing[1])
 	} else if after.Conflict != "" {
@@ -278,7 +286,10 @@ func diagnose(before, after *Group, window time.Duration, retries int64) *Diagno
 	d.addHidden(after)
 	d.addSharedIDs(before, after)
 	if len(m.unowned) > 0 {
-		d.add(UnownedQueue, m.unowned, "")
+		f := d.add(UnownedQueue, m.unowned, "")
+		if _, _, isLite := codec.SplitLiteQueue(m.unowned[0].Topic); isLite {
+			f.Advice = "Check that a member subscribes to these lite topics, and that it is not frozen."
+		}
 	}
 	if len(m.limited) > 0 {
 		broker := m.limited[0].Broker
@@ -301,7 +312,9 @@ func diagnose(before, after *Group, window time.Duration, retries int64) *Diagno
 			cause = CatchingUp
 		}
 		f := d.add(cause, m.slow, "these queues get {0} and finish {1} messages a second", rate(m.slowIn), rate(m.slowOut))
-		if m.slowOut == 0 && !slices.ContainsFunc(m.slow, func(q Progress) bool { return q.busy }) {
+		// Pops may never come to a queue of low priority, although they are served.
+		atWork := func(q Progress) bool { return q.busy || q.Popped && m.served[q.Broker] }
+		if m.slowOut == 0 && !slices.ContainsFunc(m.slow, atWork) {
 			f.Summary = "The consumers fetch or commit nothing"
 			f.Advice = "After a failover, clients need up to 30 s to find the master. Otherwise look for a paused member."
 		}
@@ -312,6 +325,14 @@ func diagnose(before, after *Group, window time.Duration, retries int64) *Diagno
 		d.add(Healthy, nil, "")
 	}
 	return d
+}
+
+func (d *Diagnosis) addUnreadable(queues []Progress) {
+	if len(queues) > 0 {
+		f := d.add(Disabled, queues, "{0} on {1}", queues[0].Topic, queues[0].Broker)
+		f.Summary = "The group may not read a topic"
+		f.Advice = "Restore the read permission in the topic's perm or in brokerPermission, or lift the group's ban on it."
+	}
 }
 
 func (d *Diagnosis) addHidden(g *Group) {

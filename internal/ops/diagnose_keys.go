@@ -37,6 +37,12 @@ func (p *Progress) behindBlockedKeys() (n int64) {
 	return n
 }
 
+// waitsOnlyForBlockedKeys reports whether more consumers could take no more than the in new messages. The list of keys
+// may be cut short.
+func (p *Progress) waitsOnlyForBlockedKeys(in int64) bool {
+	return p.Lag-p.behindBlockedKeys() <= in || len(p.ByKey.Blocked) > 0 && p.ByKey.Free+int64(p.End-p.delivered) <= in
+}
+
 // hasHotKey reports whether most of a backlog waits for keys that are not blocked, and the same one was first in both
 // observations. Messages of free keys do not count, since more consumers would take them.
 func hasHotKey(was, q Progress, in int64) bool {

@@ -177,7 +177,8 @@ type Progress struct {
 	// ByKey is nil unless the queue is consumed in order by key.
 	ByKey *insight.KeyOrder `json:"byKey,omitempty" table:"-"`
 
-	// delivered and firstUnacked are those of insight.Queue.
+	// These three are those of insight.Queue.
+	unreadable   bool
 	delivered    codec.QueueOffset
 	firstUnacked *codec.QueueOffset
 	// busy says that a consumer has unfinished messages. The owner's word counts, or else the broker's.
@@ -196,7 +197,7 @@ func progressOf(broker string, q insight.Queue, knowsOwners bool) Progress {
 	p := Progress{Topic: q.Topic, Broker: broker, Queue: q.ID, Committed: q.Committed, End: q.End, Lag: q.Lag,
 		InFlight: q.Lag - q.Ready(), LagSeconds: seconds(q.LagMillis), Owner: q.Owner, Ordered: q.Ordered,
 		Popped: q.Popped, PassedOver: q.PassedOver, ByKey: q.ByKey, stalled: time.Duration(q.StalledMillis) * time.Millisecond}
-	p.delivered, p.firstUnacked, p.busy = q.Delivered, q.FirstUnacked, p.InFlight > 0
+	p.unreadable, p.delivered, p.firstUnacked, p.busy = q.Unreadable, q.Delivered, q.FirstUnacked, p.InFlight > 0
 	p.awaited = knowsOwners && p.Ordered && p.busy && (q.FirstUnacked == nil || *q.FirstUnacked == q.Committed)
 	return p
 }

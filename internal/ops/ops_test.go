@@ -92,6 +92,14 @@ func TestDiagnose(t *testing.T) {
 	f(5, 1, 0, func(_ *Group, q *Progress) { q.Ordered = true }, SlowConsumers)
 }
 
+func TestAHungHandlerOfTheLastMessageIsNamed(t *testing.T) {
+	for age, want := range map[float64]Cause{29: SlowConsumers, 30: StuckMessage} {
+		g := &Group{Members: []Member{{}}, Queues: []Progress{{Committed: 7, End: 8, Lag: 1, InFlight: 1, LagSeconds: age,
+			Owner: "c", busy: true, firstHeld: 7, held: 1}}}
+		require.Equal(t, want, diagnose(g, g, time.Second, 0).Findings[0].Cause)
+	}
+}
+
 // No text panics as the value of any parameter, and the arguments that come of it can be checked.
 func FuzzParams(f *testing.F) {
 	f.Add("a=b,c")

@@ -273,7 +273,8 @@ func (s *Session) position(ctx context.Context, m *Message, group string) (Deliv
 	case !online:
 		return Delivery{State: Waiting, Detail: "no consumer is connected"}, err
 	default:
-		return Delivery{State: Waiting, Detail: s.textf("%d messages are ahead of it", m.Offset-q.Committed)}, err
+		ahead := min(int64(m.Offset-q.Committed), q.Lag-int64(q.End-m.Offset)+q.CompactedLater)
+		return Delivery{State: Waiting, Detail: s.textf("%d messages are ahead of it", max(ahead, 0))}, err
 	}
 }
 

@@ -185,6 +185,12 @@ func (svc *Service) InspectGroup(h *insight.GroupHeader) (*insight.Group, error)
 	svc.EachQueue(h.Group, open, func(q insight.Queue) {
 		last := svc.o.Offsets.LastPull(h.Group, q.Topic, q.ID)
 		q.Owner, q.Expiry = clientIDs[last.Conn], expiry(q)
+		parent, _, isLite := codec.SplitLiteQueue(q.Topic)
+		q.Unreadable = !svc.readable(q.Topic) || isLite && !svc.readable(parent) ||
+			!q.Popped && svc.o.Groups.Forbidden(h.Group, q.Topic)
+		if q.Compacted > 0 && h.From > 0 {
+			q.CompactedLater = svc.o.Store.CompactedAway(q.Topic, q.ID, h.From)
+		}
 		key := pop.GroupQueue{Topic: q.Topic, Group: h.Group, QueueID: q.ID}
 		q.PassedOver = svc.o.PassedOver.Of(key, h.From)
 		q.AckedAhead = h.From > 0 && open[key].AckedAhead > 0 && open[key].AckedAhead > later()[key].AckedAhead

@@ -14,7 +14,7 @@ func (svc *Service) Search(h *insight.SearchHeader, memory *budget.Account) (*se
 	switch t := svc.o.Topics.Get(h.Topic); {
 	case t == nil && !codec.IsLMQ(h.Topic), codec.IsReplicationTopic(h.Topic):
 		return nil, refusal.Newf(codec.RespTopicNotExist, "topic %.255q does not exist", h.Topic)
-	case svc.o.Config.Broker().BrokerPermission&codec.PermRead == 0, t != nil && t.Config.Perm&codec.PermRead == 0:
+	case !svc.readable(h.Topic):
 		return nil, refusal.Newf(codec.RespNoPermission, "the broker or the topic %.255q is not readable", h.Topic)
 	}
 	slice, err := search.NewSlice(h, svc.o.Clock.Now)
@@ -45,6 +45,12 @@ func (svc *Service) Search(h *insight.SearchHeader, memory *budget.Account) (*se
 		}
 	}
 	return slice, slice.Err
+}
+
+// readable reports whether the permissions of the broker and of a topic let consumers read it.
+func (svc *Service) readable(topic string) bool {
+	t := svc.o.Topics.Get(topic)
+	return svc.o.Config.Broker().BrokerPermission&codec.PermRead != 0 && (t == nil || t.Config.Perm&codec.PermRead != 0)
 }
 
 // sliceFilter shows the slice every record while the store guards its file. It accepts one only to end the read.

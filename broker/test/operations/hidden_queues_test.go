@@ -11,13 +11,18 @@ import (
 	"skylark/internal/ops"
 )
 
-// findings returns the cause and detail of each finding about group g, which gets a member for that.
-func (f *fleet) findings() (list []string) {
+// diagnosis observes the group g, which gets a member for that.
+func (f *fleet) diagnosis() *ops.Diagnosis {
 	f.a.Beat("c", Consumer(f, "g", 1, "T *"))
 	args := ops.DiagnoseArgs{GroupArgs: ops.GroupArgs{Group: "g"}, Window: "5s"}
 	d, err := ops.NewSession(f.target).DiagnoseGroup(f.Context(), &args)
 	require.NoError(f, err)
-	for _, finding := range d.Findings {
+	return d
+}
+
+// findings returns the cause and detail of each finding.
+func (f *fleet) findings() (list []string) {
+	for _, finding := range f.diagnosis().Findings {
 		list = append(list, string(finding.Cause)+": "+finding.Detail)
 	}
 	return list

@@ -90,6 +90,10 @@ type Queue struct {
 	LagMillis int64             `json:"lagMillis"`
 	// Compacted counts the offsets from Delivered on that have no message any more.
 	Compacted int64 `json:"compacted,omitempty"`
+	// CompactedLater counts those from GroupHeader.From on.
+	CompactedLater int64 `json:"compactedLater,omitempty"`
+	// Unreadable means that a permission keeps the group from the queue. It is only in the response to SKYLARK_INSPECT_GROUP.
+	Unreadable bool `json:"unreadable,omitempty"`
 	// Owner is the client id of the member that holds the queue's lock, or else pulled it last.
 	Owner   string `json:"owner,omitempty"`
 	Ordered bool   `json:"ordered,omitempty"`

@@ -367,6 +367,10 @@ export default {
   'too many failed logins; wait a minute': '登录失败次数过多，请一分钟后再试',
   'Consumption is switched off': '消费已被禁用',
   'Enable the group.': '请启用该消费组。',
+  'The group may not read a topic': '消费组无权读取某个主题',
+  "Restore the read permission in the topic's perm or in brokerPermission, or lift the group's ban on it.":
+    '请在主题的 perm 或 brokerPermission 中恢复读权限，或解除该消费组对此主题的禁读设置。',
+  '{0} on {1}': '{1} 上的 {0}',
   'No consumer is connected': '没有在线的消费者',
   'Start a consumer, or delete the group if it is no longer needed.': '请启动消费者；如不再需要，可删除该消费组。',
   'The members subscribe differently': '订阅关系不一致',
@@ -406,6 +410,7 @@ export default {
   'passed-over': '被跳过',
   'A queue has no owner': '有队列未分配给消费者',
   'Look for a frozen member, two members with one client id, or different allocation strategies.': '请检查成员是否卡死、客户端 ID 是否重复、分配策略是否一致。',
+  'Check that a member subscribes to these lite topics, and that it is not frozen.': '请检查是否有成员订阅了这些轻量主题，以及该成员是否卡死。',
   'An ordered message blocks its queue': '顺序消息阻塞了队列',
   "Fix the handler for this message, or reset the queue's offset past it.": '请修复该消息的处理逻辑，或重置位点跳过它。',
   'Unread messages will soon be deleted': '未消费的消息即将被删除',

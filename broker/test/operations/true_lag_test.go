@@ -1,0 +1,132 @@
+package operations_test
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	. "skylark/broker/internal/brokertest"
+	"skylark/codec"
+)
+
+// takeTwo has each kind of consumer take the first two messages of T or more, and finish the first.
+var takeTwo = map[string]func(*fleet){
+	"pull": func(f *fleet) {
+		f.a.Pull("T", 0, 0)
+		f.a.Commit("g", "T", 0, 1)
+	},
+	"pop":            func(f *fleet) { f.a.MustAck(f.a.PopN("T", 2, time.Hour)[0]) },
+	"order by queue": func(f *fleet) { f.a.MustAck(f.a.PopOrdered("", 2)[0]) },
+	"order by key": func(f *fleet) {
+		f.a.SetOrderScope("key")
+		f.a.MustAck(f.a.PopOrdered("", 2)[0])
+	},
+}
+
+func TestDiagnosisNamesATopicThatTheGroupMayNotRead(t *testing.T) {
+	for name, forbid := range map[string]func(*fleet){
+		"topic":  func(f *fleet) { f.a.CreateTopic("T", 1, codec.PermWrite) },
+		"broker": func(f *fleet) { Permitted(f, f.a.UpdateConfig("brokerPermission=2")) },
+		"group":  func(f *fleet) { require.NoError(f, f.a.Groups.SetForbidden("g", "T", true)) },
+	} {
+		for kind, take := range takeTwo {
+			if name == "group" && kind != "pull" { // that ban does not hold for pops
+				continue
+			}
+			t.Run(name+"/"+kind, func(t *testing.T) {
+				twoBrokers(t, "", func(f *fleet) {
+					f.a.SendKeyed("a:1", "b:2", "c:3")
+					take(f)
+					forbid(f)
+					found := f.findings()
+					require.Equal(f, "disabled: T on broker-a", found[0])
+					require.NotRegexp(f, "slow|stuck|unowned", fmt.Sprint(found))
+				})
+			})
+		}
+	}
+}
+
+func TestAdviceFitsWhatHoldsTheGroupUp(t *testing.T) {
+	for name, c := range map[string]struct {
+		begin  func(*fleet)
+		advice string
+	}{
+		"the only popped message stays open": {func(f *fleet) {
+			f.a.SendKeyed("a:1")
+			f.a.PopN("T", 1, time.Hour)
+		}, "Its handler is still running"},
+		"more keys are blocked than are listed": {func(f *fleet) {
+			f.a.SetOrderScope("key")
+			for i := range 60 {
+				f.a.SendKeyed(fmt.Sprint(i%30, ":m"))
+			}
+			f.a.PopOrdered("", 30)
+			require.Empty(f, f.a.PopOrdered("", 30))
+		}, "Each holds back only its own key"},
+		"nobody subscribes to a lite topic": {func(f *fleet) {
+			f.a.LimitTopic("P", 1, "+message.type=LITE")
+			Permitted(f, f.a.GroupAttribute("+lite.bind.topic", "P"))
+			f.a.MustSend("P", 0, codec.PropLiteTopic+"\x01a", "m")
+		}, "subscribes to these lite topics"},
+		"a higher priority takes all the time": {func(f *fleet) {
+			f.a.RemoveTopic("T")
+			f.a.LimitTopic("T", 2, "+message.type=PRIORITY")
+			send := func(priority string) { f.a.MustSend("T", 0, codec.PropPriority+"\x01"+priority, "m") }
+			send("0")
+			send("1")
+			done := make(chan struct{})
+			f.Cleanup(func() { <-done })
+			go func() {
+				defer close(done)
+				for range 40 {
+					<-time.After(1100 * time.Millisecond)
+					send("1")
+					f.a.MustAck(f.a.PopN("T", 1, time.Hour)[0])
+				}
+			}()
+		}, "add threads, members and queues"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			twoBrokers(t, "enableLmq=true\nenableMultiDispatch=true\n", func(f *fleet) {
+				c.begin(f)
+				Elapse(30 * time.Second)
+				found := f.diagnosis().Findings
+				require.Len(f, found, 1)
+				require.Contains(f, found[0].Advice, c.advice)
+			})
+		})
+	}
+}
+
+func TestStoryCountsOnlyUnfinishedMessagesAhead(t *testing.T) {
+	send := func(f *fleet, keys, props string) {
+		for _, key := range keys {
+			f.a.MustSend("T", 0, fmt.Sprintf("KEYS\x01%c\x02%s\x01%[1]c\x02%[3]s", key, codec.PropShardingKey, props), "m")
+		}
+		Elapse(time.Second)
+	}
+	for _, attributes := range []string{"", "+cleanup.policy=COMPACTION"} {
+		twoBrokers(t, ExpiringConf+"compactionScheduleInternal=1000\nmappedFileSizeCommitLog=65536\n", func(f *fleet) {
+			f.a.RemoveTopic("T")
+			Permitted(f, f.a.CreateWithAttributes("T", attributes))
+			f.a.SetOrderScope("key")
+			f.a.Beat("c", Consumer(f, "g", 1, "T *"))
+			if send(f, "aabbb", ""); attributes == "" {
+				for _, m := range f.a.PopOrdered("", 5)[2:] {
+					f.a.MustAck(m)
+				}
+			}
+			send(f, "w", Uniq(wanted))
+			if send(f, "ccc", ""); attributes != "" {
+				f.a.FinishLogFile()
+				f.a.ExpireFirstLogFile()
+				Elapse(10 * time.Second)
+				require.Positive(f, f.a.FirstLogFile())
+			}
+			require.Equal(f, "2 messages are ahead of it", f.delivery(wanted).Detail, attributes)
+		})
+	}
+}
