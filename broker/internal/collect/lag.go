@@ -40,7 +40,9 @@ func (c *collector) backlogs() (all []backlog) {
 				return
 			}
 			b, ready, waited := &all[len(all)-1], q.Ready(), q.LagMillis
-			if ready != q.Lag {
+			if q.ByKey != nil && q.ByKey.Held > 0 {
+				waited = c.age(q.Topic, q.ID, q.ByKey.FirstHeld)
+			} else if ready != q.Lag {
 				waited = c.age(q.Topic, q.ID, q.Delivered)
 			}
 			b.lag, b.ready = b.lag+q.Lag, b.ready+ready

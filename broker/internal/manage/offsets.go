@@ -69,6 +69,9 @@ func (svc *Service) resetInBroker(h *codec.ResetOffsetRequestHeader, t *topic.To
 		if err := svc.o.Resets.Assign(queue, at, members); err != nil {
 			return nil, err
 		}
+		if svc.o.Offsets.LastPull(h.Group, q.Topic, q.QueueID).Next > at { // those messages are no longer in flight
+			svc.o.Offsets.CommitPull(h.Group, q.Topic, q.QueueID, at)
+		}
 		svc.o.Pop.Moved(q.Topic, h.Group, q.QueueID, at)
 		svc.o.Hold.WakeQueue(hold.Key{Topic: q.Topic, QueueID: q.QueueID})
 	}

@@ -9,6 +9,7 @@ import (
 
 	. "skylark/broker/internal/brokertest"
 	"skylark/codec"
+	"skylark/internal/ops"
 )
 
 // takeTwo has each kind of consumer take the first two messages of T or more, and finish the first.
@@ -99,6 +100,35 @@ func TestAdviceFitsWhatHoldsTheGroupUp(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestMessagesAreReadyAgainAfterAReset(t *testing.T) {
+	for kind, take := range takeTwo {
+		t.Run(kind, func(t *testing.T) {
+			twoBrokers(t, "", func(f *fleet) {
+				f.a.Beat("c", Consumer(f, "g", 1, "T *"))
+				f.a.MustSend("T", 0, Uniq(wanted), "m")
+				f.a.SendKeyed("b:2", "c:3")
+				take(f)
+				f.must("group reset", "group=g topic=T queue=0 toOffset=0")
+				f.a.RequireMetrics(map[string]float64{"consumer_ready_messages consumer_group=g": 3})
+				require.Equal(f, ops.Waiting, f.delivery(wanted).State)
+			})
+		})
+	}
+}
+
+func TestQueueingLatencyCoversMessagesThatWaitForTheirKey(t *testing.T) {
+	twoBrokers(t, "", func(f *fleet) {
+		f.a.SendKeyed("a:1", "a:2")
+		Elapse(time.Second)
+		f.a.SendKeyed("a:3")
+		takeTwo["order by key"](f)
+		require.Empty(f, f.a.PopOrdered("", 1))
+		Elapse(time.Second)
+		f.a.RequireMetrics(map[string]float64{"consumer_ready_messages consumer_group=g": 1,
+			"consumer_queueing_latency_milliseconds consumer_group=g": 1000})
+	})
 }
 
 func TestStoryCountsOnlyUnfinishedMessagesAhead(t *testing.T) {
