@@ -18,6 +18,7 @@ type Cause string
 const (
 	Disabled             Cause = "disabled"
 	NoConsumer           Cause = "no-consumer"
+	MissingTopic         Cause = "missing-topic"
 	UnequalSubscriptions Cause = "unequal-subscriptions"
 	MessagesPassedOver   Cause = "messages-passed-over"
 	SharedClientID       Cause = "shared-client-id"
@@ -40,6 +41,8 @@ const (
 var explanations = map[Cause]struct{ summary, advice string }{
 	Disabled:   {"Consumption is switched off", "Enable the group."},
 	NoConsumer: {"No consumer is connected", "Start a consumer, or delete the group if it is no longer needed."},
+	MissingTopic: {"The group subscribes to a topic that no broker has",
+		"Check the topic's name in the consumers, or create the topic."},
 	UnequalSubscriptions: {"The members subscribe differently",
 		"Give all members the same topics and filters, or use separate groups. Until then messages are skipped or left."},
 	MessagesPassedOver: {"Messages were passed over while the filters differed",
@@ -106,7 +109,7 @@ func (d *Diagnosis) add(cause Cause, queues []Progress, template string, values 
 		format = strings.ReplaceAll(format, fmt.Sprintf("{%d}", i), fmt.Sprintf("%%[%d]v", i+1))
 	}
 	f.Detail = phrasef(format, args...).Error()
-	d.Findings = append(d.Findings, f)
+	d.Findings = append(slices.DeleteFunc(d.Findings, func(f Finding) bool { return f.Cause == Healthy }), f)
 	return &d.Findings[len(d.Findings)-1]
 }
 
@@ -117,7 +120,8 @@ type DiagnoseArgs struct {
 }
 
 const (
-	maxWindow = time.Minute
+	maxWindow      = time.Minute
+	maxAskedTopics = 32
 	// commitDelay is how long an offset may trail a healthy consumer: a long poll, and then a periodic commit.
 	commitDelay = 45 * time.Second
 	// skipAfter tells a message that blocks its queue from one that is only slow to handle.
@@ -152,8 +156,32 @@ func (s *Session) DiagnoseGroup(ctx context.Context, a *DiagnoseArgs) (*Diagnosi
 	if after == before {
 		d.InRate = after.inRate
 	}
+	if missing := s.missingTopics(ctx, after); len(missing) > 0 {
+		d.add(MissingTopic, nil, "{0}", strings.Join(missing, ", "))
+	}
 	d.addExpiry(after)
 	return d, nil
+}
+
+// missingTopics lists the subscribed topics that no broker has. It asks about maxAskedTopics at most.
+func (s *Session) missingTopics(ctx context.Context, g *Group) (missing []string) {
+	asked := 0
+	for _, topic := range sortedKeys(g.subscribed) {
+		if codec.IsLMQ(topic) || codec.IsRetryTopic(topic) ||
+			slices.ContainsFunc(g.Queues, func(q Progress) bool { return q.Topic == topic }) {
+			continue
+		} else if asked++; asked > maxAskedTopics {
+			break
+		}
+		configs, err := s.topicConfigs(ctx, s.Readers, topic)
+		if err == nil && !slices.ContainsFunc(configs, func(a Answer[*body.TopicConfig]) bool { return a.Value != nil }) {
+			missing = append(missing, topic)
+		}
+	}
+	if _, partial := s.Warnings(); partial { // the silent broker may have them
+		return nil
+	}
+	return missing
 }
 
 // recentRetries counts what has reached the group's retry topics in the last minute.

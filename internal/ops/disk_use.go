@@ -117,7 +117,6 @@ var expiryLimits = map[string]string{"age": keyLogHours, "size": keyLogBytes, "d
 // addExpiry warns if the group is about to lose messages. That is no sign of health, however well it keeps up otherwise.
 func (d *Diagnosis) addExpiry(g *Group) {
 	if len(g.expiring) > 0 {
-		d.Findings = slices.DeleteFunc(d.Findings, func(f Finding) bool { return f.Cause == Healthy })
 		d.add(UnreadExpiring, g.expiring, "the first go in about {0}, because of {1}",
 			(time.Duration(g.expiry.Millis) * time.Millisecond).Round(time.Second), expiryLimits[g.expiry.Cause])
 	}

@@ -229,6 +229,7 @@ type Group struct {
 	expiry      insight.Expiry
 	sharedIDs   map[string][]string // the addresses of each client id that one broker has on several connections
 	differing   []string            // the members in Conflict; a broker up to 0.3.0 sends only the sentence
+	subscribed  map[string]bool     // unlike Subscriptions, also the topics without queues
 	inRate      float64
 	sentBack    int64
 	hidden      []Progress // see insight.Group

@@ -68,8 +68,11 @@ func (s *Session) addMembers(ctx context.Context, g *Group) error {
 	answers, err := Gather(ctx, s, s.Readers, func(b Broker) (body.ConsumerConnection, error) {
 		return s.Connections(ctx, b, g.Name)
 	})
-	g.sharedIDs = map[string][]string{}
+	g.sharedIDs, g.subscribed = map[string][]string{}, map[string]bool{}
 	for _, r := range answers {
+		for topic := range r.Value.SubscriptionTable {
+			g.subscribed[topic] = true
+		}
 		addresses := map[string][]string{}
 		g.Broadcasting = g.Broadcasting || r.Value.MessageModel == body.Broadcasting
 		g.Conflict = cmp.Or(g.Conflict, r.Value.SubscriptionConflict)

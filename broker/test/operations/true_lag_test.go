@@ -50,6 +50,24 @@ func TestDiagnosisNamesATopicThatTheGroupMayNotRead(t *testing.T) {
 	}
 }
 
+func TestDiagnosisNamesASubscribedTopicThatDoesNotExist(t *testing.T) {
+	twoBrokers(t, "", func(f *fleet) {
+		f.a.Beat("c", Consumer(f, "g", 2, "T *", "Orders *", "OnlyAtB *", "%LMQ%light *"))
+		f.b.CreateTopic("OnlyAtB", 1, 6)
+		args := ops.DiagnoseArgs{GroupArgs: ops.GroupArgs{Group: "g"}, Window: "1s"}
+		diagnose := func() []ops.Finding {
+			d, err := ops.NewSession(f.target).DiagnoseGroup(f.Context(), &args)
+			require.NoError(f, err)
+			require.Len(f, d.Findings, 1)
+			return d.Findings
+		}
+		found := diagnose()[0]
+		require.Equal(f, "missing-topic: Orders", fmt.Sprint(found.Cause, ": ", found.Detail))
+		f.b.CreateTopic("Orders", 1, 6)
+		require.Equal(f, ops.Healthy, diagnose()[0].Cause)
+	})
+}
+
 func TestAdviceFitsWhatHoldsTheGroupUp(t *testing.T) {
 	for name, c := range map[string]struct {
 		begin  func(*fleet)

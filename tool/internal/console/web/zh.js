@@ -367,6 +367,8 @@ export default {
   'too many failed logins; wait a minute': '登录失败次数过多，请一分钟后再试',
   'Consumption is switched off': '消费已被禁用',
   'Enable the group.': '请启用该消费组。',
+  'The group subscribes to a topic that no broker has': '消费组订阅的主题在任何 Broker 上都不存在',
+  "Check the topic's name in the consumers, or create the topic.": '请检查消费者中的主题名称，或创建该主题。',
   'The group may not read a topic': '消费组无权读取某个主题',
   "Restore the read permission in the topic's perm or in brokerPermission, or lift the group's ban on it.":
     '请在主题的 perm 或 brokerPermission 中恢复读权限，或解除该消费组对此主题的禁读设置。',
