@@ -21,9 +21,14 @@ type StaticCluster struct {
 
 func NewStaticCluster(t *testing.T, conf string) *StaticCluster {
 	t.Parallel()
-	c := &StaticCluster{t: t, Conf: conf + "forwardTimeout=30000\nnamesrvAddr=" + StartNameServer(t) + "\n",
-		items: []body.LogicQueueMappingItem{{BrokerName: "broker-a", EndOffset: -1}}}
-	c.A, c.B = StartReplica(t, c.Conf), StartReplica(t, c.Conf+"brokerName=broker-b\n")
+	conf += "forwardTimeout=30000\nnamesrvAddr=" + StartNameServer(t) + "\n"
+	c := StaticClusterOf(t, StartReplica(t, conf), StartReplica(t, conf+"brokerName=broker-b\n"))
+	c.Conf = conf
+	return c
+}
+
+func StaticClusterOf(t *testing.T, a, b *Instance) *StaticCluster {
+	c := &StaticCluster{t: t, A: a, B: b, items: []body.LogicQueueMappingItem{{BrokerName: "broker-a", EndOffset: -1}}}
 	c.tell(c.A, c.items)
 	c.tell(c.B, nil)
 	for _, b := range []*Instance{c.A, c.B} {

@@ -26,6 +26,11 @@ func (svc *Service) withheld(req *pop.Request) []int32 {
 	return ids
 }
 
+// holdsOthersBack reports whether another broker may wait until pops here have passed all messages, even unwanted ones.
+func (svc *Service) holdsOthersBack(topic string) bool {
+	return svc.o.StaticQueues != nil && svc.o.StaticQueues.HasRetired(topic)
+}
+
 // split returns requests that together read what one asks for, without some queues.
 func (svc *Service) split(req *pop.Request, without []int32) (parts []*pop.Request) {
 	if without == nil {

@@ -47,7 +47,7 @@ func (svc *Service) Watch(h *codec.NotificationRequestHeader, c reactor.Conn, ca
 		if err != nil {
 			return refusal.Newf(codec.RespSubscriptionParseFailed, "parse the consumer's subscription failed: %v", err)
 		}
-		if !sub.All() {
+		if !sub.All() && !svc.holdsOthersBack(h.Topic) {
 			req.Filter = sub
 		}
 	}

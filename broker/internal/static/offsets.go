@@ -91,7 +91,7 @@ func (svc *Service) ConsumerOffset(q *statictopic.Queue, h codec.QueryConsumerOf
 			}
 			svc.mu.Lock()
 			defer svc.mu.Unlock()
-			delete(svc.aligned, reader{q, h.ConsumerGroup})
+			delete(svc.aligned, reader{q.Head, h.ConsumerGroup})
 			return at, nil
 		}
 	}
@@ -152,7 +152,8 @@ func (svc *Service) Commit(q *statictopic.Queue, h codec.UpdateConsumerOffsetReq
 	if at >= 0 { // a negative one is refused
 		at = current.Physical(at)
 	}
-	if err := commit(current, at); err != nil || len(q.Segments) == 1 || !svc.enters(reader{q, h.ConsumerGroup}, current.Gen) {
+	err := commit(current, at)
+	if err != nil || len(q.Segments) == 1 || !svc.enters(reader{q.Head, h.ConsumerGroup}, current.Gen) {
 		return err
 	}
 	for i := range q.Segments { // what fails here is repeated after trimInterval

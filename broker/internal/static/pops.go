@@ -1,13 +1,16 @@
 package static
 
 import (
+	"cmp"
 	"time"
 
+	"skylark/broker/internal/stale"
 	"skylark/broker/statictopic"
 	"skylark/codec"
+	"skylark/codec/body"
 )
 
-// Pops name physical queues, so consumers take each segment from its own broker. They get the head of a moved queue only
+// Pops name physical queues, so consumers take each segment from its own broker. They get a segment of a moved queue only
 // when they have finished the segments before it. That keeps the order of a key, and leaves the group one logical offset
 // for pulls.
 
@@ -29,32 +32,40 @@ type Popper struct {
 // IsMapped reports whether a topic is static, and its logical queues differ from the physical ones.
 func (svc *Service) IsMapped(topic string) bool { return svc.o.Statics.Mappings()[topic] != nil }
 
-// Withheld returns the physical queues of a topic that a group may not pop yet. It does not wait, and calls changed when it
-// is worth asking again.
+// HasRetired reports whether a queue of a topic has moved away from this broker.
+func (svc *Service) HasRetired(topic string) bool {
+	m := svc.o.Statics.Mappings()[topic]
+	return m != nil && len(m.Retired) > 0
+}
+
+// Withheld returns the physical queues of a topic that a group may not pop yet. It does not wait for other brokers, and
+// calls changed when it is worth asking again.
 func (svc *Service) Withheld(topic string, p Popper, changed func()) (ids []int32) {
-	m := svc.o.Statics.Lookup([]byte(topic))
-	if m == nil {
+	d := svc.o.Statics.Get(topic)
+	if d == nil {
 		return nil
 	}
-	for id, q := range m.ByHead {
-		if q.Segments[0] == q.Head {
-			continue
-		}
-		at, _ := svc.o.Offsets.Query(p.Group, topic, id)
-		if at <= codec.QueueOffset(q.Head.StartOffset) && !svc.isOpen(q, p, changed) {
-			ids = append(ids, id)
+	for _, items := range d.HostedQueues {
+		for i := 1; i < len(items); i++ {
+			if s := &items[i]; s.BrokerName == d.BrokerName {
+				at, _ := svc.o.Offsets.Query(p.Group, topic, s.QueueID)
+				if at <= codec.QueueOffset(s.StartOffset) && !svc.isOpen(topic, items, i, p, changed) {
+					ids = append(ids, s.QueueID)
+				}
+			}
 		}
 	}
 	return ids
 }
 
-func (svc *Service) isOpen(q *statictopic.Queue, p Popper, changed func()) bool {
-	key, closed := reader{q, p.Group}, &gate{resets: svc.o.Resets.Version()}
+func (svc *Service) isOpen(topic string, items []body.LogicQueueMappingItem, i int, p Popper, changed func()) bool {
+	key, resets := reader{(*statictopic.Segment)(&items[i]), p.Group}, svc.o.Resets.Version()
 	svc.mu.Lock()
 	defer svc.mu.Unlock()
-	if g := svc.gates[key]; g != nil && (!g.open || g.resets == closed.resets) {
+	if g := svc.gates[key]; g != nil && (!g.open || g.resets == resets) {
 		return g.open
 	}
+	closed, since := &gate{resets: resets}, svc.o.Clock.Millis()
 	svc.gates[key] = closed
 	retry := func() {
 		svc.o.Clock.AfterFunc(recheckInterval, func() {
@@ -65,9 +76,7 @@ func (svc *Service) isOpen(q *statictopic.Queue, p Popper, changed func()) bool 
 		})
 	}
 	if svc.Go(func() {
-		// A pop without order need not wait for a broker that is down, since it finds that one's messages later.
-		_, behind, err := svc.unfinished(q, len(q.Segments)-1, p.Group, !p.FromMax)
-		if behind || !q.Head.Placed() || err != nil && p.Order {
+		if !svc.mayPop(topic, items, i, p, since) {
 			retry()
 			return
 		}
@@ -79,4 +88,29 @@ func (svc *Service) isOpen(q *statictopic.Queue, p Popper, changed func()) bool 
 		retry()
 	}
 	return false
+}
+
+// mayPop asks about the segments before the local one at i. A group without an offset in that one is owed what arrives while
+// it waits, which it has done since a time in ms.
+func (svc *Service) mayPop(topic string, items []body.LogicQueueMappingItem, i int, p Popper, since int64) bool {
+	q := &statictopic.Queue{Topic: topic}
+	for j := range i + 1 {
+		q.Segments = append(q.Segments, (*statictopic.Segment)(&items[j]))
+	}
+	_, behind, err := svc.unfinished(q, i, p.Group, !p.FromMax)
+	if i < len(items)-1 { // a former leader's list may name a broker that has been retired
+		err = nil
+	} else if err != nil { // the group may have begun before the move
+		since = 1
+	}
+	_, known := svc.o.Offsets.Query(p.Group, topic, q.Last().QueueID)
+	s := stale.Subscriber{Group: p.Group, Topic: topic}
+	if !known && svc.o.Stale.AwaitedSince(s) == 0 && !svc.o.Self.IsSlave() {
+		svc.o.Stale.Await(min(since, cmp.Or(svc.o.Stale.AwaitedSince(stale.Everyone), since)), []stale.Subscriber{s})
+		svc.o.Stale.Save()
+	}
+	// A pop without order need not wait for a broker that is down, since it finds that one's messages later. Nor need a group
+	// that has been let in before.
+	admitted := known && !svc.o.Offsets.HasReset(topic, p.Group, q.Last().QueueID)
+	return !behind && q.Last().Placed() && (err == nil || !p.Order || admitted)
 }

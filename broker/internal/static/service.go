@@ -11,6 +11,7 @@ import (
 
 	"skylark/broker/internal/local"
 	"skylark/broker/internal/refusal"
+	"skylark/broker/internal/stale"
 	"skylark/broker/internal/tasks"
 	"skylark/broker/offset"
 	"skylark/broker/statictopic"
@@ -35,6 +36,7 @@ type Options struct {
 	Statics   *statictopic.Manager
 	Offsets   *offset.Manager
 	Resets    interface{ Version() uint64 }
+	Stale     *stale.Table
 	Registrar interface {
 		Client() *client.Client
 		Context() context.Context
@@ -74,10 +76,10 @@ type Service struct {
 	gates   map[reader]*gate
 }
 
-// reader is a consumer group in a queue that has moved. A change of the mapping makes it a new one.
+// reader is a consumer group in a local segment of a queue that has moved. A change of the mapping makes it a new one.
 type reader struct {
-	queue *statictopic.Queue
-	group string
+	segment *statictopic.Segment
+	group   string
 }
 
 // New returns a service that does no background work before Start.

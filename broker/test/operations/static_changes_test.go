@@ -12,11 +12,24 @@ import (
 	"skylark/broker/internal/stale"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/testkit/grpcclient"
 )
 
 // movedWithBacklog has moved a queue from A to B. The group g has consumed a, and b, c and d wait: only d is on B.
 func movedWithBacklog(t *testing.T, conf string) *StaticCluster {
-	c := NewStaticCluster(t, PopConf+conf)
+	return moveWithBacklog(NewStaticCluster(t, PopConf+conf))
+}
+
+// afterAMove is movedWithBacklog in virtual time.
+func afterAMove(t *testing.T, test func(*fleet, *StaticCluster)) {
+	twoBrokers(t, "initPopOffsetByCheckMsgInMem=false\n", func(f *fleet) {
+		c := moveWithBacklog(StaticClusterOf(f.T, f.a, f.b))
+		Elapse(2 * time.Second)
+		test(f, c)
+	})
+}
+
+func moveWithBacklog(c *StaticCluster) *StaticCluster {
 	c.A.CreateGroup("g", nil)
 	c.B.CreateGroup("g", nil)
 	for _, text := range []string{"a", "b", "c"} {
@@ -164,4 +177,104 @@ func TestPriorityLeadsIntoNoUnreadQueueOfAStaticTopic(t *testing.T) {
 	c.B.MustSend("T", 1, codec.PropPriority+"\x010", "e")
 	c.B.Eventually(func() bool { return c.B.Store().MaxOffset("T", 0)+c.B.Store().MaxOffset("T", 2) == 2 })
 	require.Equal(t, []string{"b", "c", "d", "e"}, resume(t, c.B))
+}
+
+func ackAll(b *Instance, ordered bool) []string {
+	got := popStatic(b, 5*time.Second, ordered)
+	for _, m := range got {
+		m.Receipt.Broker = b.Options.Config.Broker().BrokerName
+		b.MustAck(m)
+	}
+	return PopTexts(got)
+}
+
+func TestNewGroupGetsWhatIsSentWhileItWaitsAtAMove(t *testing.T) {
+	afterAMove(t, func(f *fleet, c *StaticCluster) {
+		pop := func(b *Instance) []Popped {
+			got, _ := PopAnswer(f.T, b.Do(PopRequest("T", -1, 32, time.Hour, 5*time.Second,
+				func(h *codec.PopMessageRequestHeader) {
+					h.ConsumerGroup, h.Order, h.InitMode = "G", true, codec.ConsumeInitModeMax
+				})))
+			return got
+		}
+		require.Equal(f, []string{"c"}, PopTexts(pop(c.A)))
+		require.Empty(f, pop(c.B))
+		c.Send(c.B, "e")
+		c.Send(c.B, "f")
+		c.A.MustCall(codec.ReqInvokeBrokerToResetOffset,
+			&codec.ResetOffsetRequestHeader{Group: "G", Topic: "T", Timestamp: -1}, nil)
+		require.Equal(f, []string{"e", "f"}, PopTexts(pop(c.B)))
+	})
+}
+
+func TestPopsWithoutTheFormerBroker(t *testing.T) {
+	run := func(name string, ordered bool, before func(*StaticCluster), want ...string) {
+		t.Run(name, func(t *testing.T) {
+			twoBrokers(t, "initPopOffsetByCheckMsgInMem=false\n", func(f *fleet) {
+				c := StaticClusterOf(f.T, f.a, f.b)
+				c.B.CreateGroup("g", nil)
+				c.Send(c.A, "a")
+				c.BeginMove(c.A, c.B)
+				c.Place(c.B, 100)
+				Elapse(2 * time.Second)
+				Permitted(f, c.A.Call(codec.ReqUpdateConsumerOffset, &codec.UpdateConsumerOffsetRequestHeader{ConsumerGroup: "g",
+					TopicHeader: codec.TopicHeader{Logical: new(false)}, Topic: "T", CommitOffset: 1}, nil))
+				before(c)
+				c.A.HangUpAndStop()
+				Elapse(6 * time.Minute)
+				c.Send(c.B, "b")
+				c.Send(c.B, "c")
+				Elapse(time.Second)
+				require.Equal(f, want, ackAll(c.B, ordered))
+			})
+		})
+	}
+	passed := func(c *StaticCluster) { require.Empty(c.B.T, ackAll(c.B, true)) }
+	run("unordered", false, func(*StaticCluster) {}, "b", "c")
+	run("ordered, unknown", true, func(*StaticCluster) {})
+	run("ordered, caught up", true, passed, "b", "c")
+	run("ordered, reset", true, func(c *StaticCluster) { passed(c); resetBoth(c, 0) })
+}
+
+func TestPopsKeepTheOrderAcrossTwoMoves(t *testing.T) {
+	afterAMove(t, func(f *fleet, c *StaticCluster) {
+		c.BeginMove(c.B, c.A)
+		c.Place(c.A, 200)
+		c.Send(c.A, "e")
+		require.Empty(f, ackAll(c.B, true))
+		require.Equal(f, []string{"b", "c"}, ackAll(c.A, true))
+		require.Empty(f, ackAll(c.A, true))
+		require.Equal(f, []string{"d"}, ackAll(c.B, true))
+		require.Equal(f, []string{"e"}, ackAll(c.A, true))
+	})
+}
+
+// A proxy pops at another broker only if that has something for the filter.
+func TestUnwantedMessagesBeforeAMoveHoldNoPopBack(t *testing.T) {
+	afterAMove(t, func(f *fleet, c *StaticCluster) {
+		c.B.MustSend("T", 1, "TAGS\x01X", "wanted")
+		pop := func(b *Instance) []string {
+			got, _ := PopAnswer(f.T, b.Do(PopRequest("T", -1, 32, time.Hour, 5*time.Second,
+				func(h *codec.PopMessageRequestHeader) { h.ExpType, h.Exp = "TAG", "X" })))
+			return PopTexts(got)
+		}
+		if c.A.MustCall(codec.ReqNotification, &codec.NotificationRequestHeader{ConsumerGroup: "g", Topic: "T", QueueID: -1,
+			ExpType: "TAG", Exp: "X"}, nil).Get("hasMsg") == "true" {
+			require.Empty(f, pop(c.A))
+		}
+		require.Equal(f, []string{"wanted"}, pop(c.B))
+	})
+}
+
+func TestGRPCConsumersCrossAMove(t *testing.T) {
+	t.Parallel()
+	conf := PopConf + "forwardTimeout=30000\nnamesrvAddr=" + StartNameServer(t) + "\n"
+	c := moveWithBacklog(StaticClusterOf(t, StartGRPC(t, conf), StartGRPC(t, conf+"brokerName=broker-b\n")))
+	var got []string
+	for i, b := range []*Instance{c.A, c.B} {
+		for _, m := range b.SDK(grpcclient.Options{Group: "g"}).Receive(2-i, nil) {
+			got = append(got, string(m.Body))
+		}
+	}
+	require.Equal(t, []string{"b", "c", "d"}, got)
 }
