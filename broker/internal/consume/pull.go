@@ -188,7 +188,9 @@ func (q *Pull) serve() pullOutcome {
 	if outcome, done := q.awaitEntry(); done {
 		return outcome
 	}
-	if at, reset := q.takeReset(); reset {
+	if at, reset := q.takeReset(); reset && q.static.index > 0 && at == q.static.segment().Physical(0) && at < h.QueueOffset {
+		return q.resetAcrossMove()
+	} else if reset {
 		return q.moveTo(at, store.GetOffsetReset)
 	}
 	// An orderly consumer of Java 4 pulls at -1 if its offset query has failed. Moved to the queue's first offset, it would

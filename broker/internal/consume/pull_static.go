@@ -2,6 +2,7 @@ package consume
 
 import (
 	"bytes"
+	"time"
 
 	"skylark/broker/internal/refusal"
 	"skylark/broker/internal/static"
@@ -101,22 +102,50 @@ func (q *Pull) forward() pullOutcome {
 	})
 }
 
+// resetSpread is the time that a tool gets to reset a group on all brokers.
+const resetSpread = time.Second
+
+// resetAcrossMove answers a pull that a reset has taken back to the start of its segment. The segments before it may have
+// been reset too, and most clients go on where they are told, without a query.
+func (q *Pull) resetAcrossMove() pullOutcome {
+	if q.Oneway {
+		return pullAnswered
+	}
+	svc, queue, start, end := q.svc, q.static.queue, q.static.segment().Start(), q.asked.offset
+	h := codec.QueryConsumerOffsetRequestHeader{ConsumerGroup: q.group.Name, Topic: queue.Topic}
+	answer := q.answerWith(func(res *Result) {
+		at, err := svc.o.StaticQueues.ConsumerOffset(queue, h, svc.QueryOffset)
+		if err != nil {
+			at = start
+		}
+		res.Code, res.Header = codec.RespPullOffsetMoved, codec.PullResponse{NextBeginOffset: min(at, start), MaxOffset: end}
+	})
+	svc.o.Clock.AfterFunc(resetSpread, func() { _ = answer() }) // the reset is still owed if the client has to ask again
+	return pullParked
+}
+
 // answerLater runs fill where it may wait for other brokers. The result is an error unless fill sets a code.
 func (q *Pull) answerLater(fill func(*Result)) pullOutcome {
 	if q.Oneway {
 		return pullAnswered
 	}
-	origin := q.Origin
-	err := q.svc.o.StaticQueues.Go(func() {
-		res := Result{Conn: origin.Conn, Tag: origin.Tag, Code: codec.RespSystemError}
-		fill(&res)
-		w := origin.NewWriter()
-		_ = w.Respond(&res) // only mapped files can fail
-		w.Flush(origin.Conn)
-	})
-	if err != nil {
+	if err := q.answerWith(fill)(); err != nil {
 		q.refuseWith(err)
 		return pullAnswered
 	}
 	return pullParked
+}
+
+// answerWith returns the function that starts fill. It does not use q.
+func (q *Pull) answerWith(fill func(*Result)) func() error {
+	svc, origin := q.svc, q.Origin
+	return func() error {
+		return svc.o.StaticQueues.Go(func() {
+			res := Result{Conn: origin.Conn, Tag: origin.Tag, Code: codec.RespSystemError}
+			fill(&res)
+			w := origin.NewWriter()
+			_ = w.Respond(&res) // only mapped files can fail
+			w.Flush(origin.Conn)
+		})
+	}
 }
