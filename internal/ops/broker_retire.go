@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"time"
 
@@ -141,8 +142,8 @@ func checkDispensable(own *holdings, others []*holdings) error {
 	}
 	var alone []string
 	for _, name := range sortedKeys(own.topics) {
-		if m := own.static[name]; m != nil {
-			if len(m.HostedQueues) > 0 {
+		if own.static[name] != nil {
+			if own.keepsSegment(name, others) {
 				return Invalidf("%s has queues of the static topic %s; move them with mqadmin remappingStaticTopic, and wait "+
 					"until their old messages have expired", own.Name, name)
 			}
@@ -157,6 +158,24 @@ func checkDispensable(own *holdings, others []*holdings) error {
 		return Invalidf("no other broker would serve %s; copy these topics with broker join, or delete them", someOf(alone))
 	}
 	return nil
+}
+
+// keepsSegment reports whether a queue of a static topic may need the broker. Only the queue's leader knows that, since a
+// former leader's list of segments stays as it was at the move.
+func (h *holdings) keepsSegment(topic string, others []*holdings) bool {
+	unknown := maps.Clone(h.static[topic].HostedQueues)
+	for _, other := range others {
+		for id, items := range cmp.Or(other.static[topic], &body.TopicQueueMappingDetail{}).HostedQueues {
+			if len(items) == 0 || items[len(items)-1].BrokerName != other.Name {
+				continue
+			} else if slices.ContainsFunc(items, func(it body.LogicQueueMappingItem) bool { return it.BrokerName == h.Name }) {
+				return true
+			} else if mine := unknown[id]; len(mine) == 0 || mine[len(mine)-1].BrokerName != h.Name {
+				delete(unknown, id)
+			}
+		}
+	}
+	return len(unknown) > 0
 }
 
 // add plans a step that repeats try until it has no objection. It outlasts a restart and a failover.

@@ -299,3 +299,15 @@ func TestResetLeadsARunningConsumerBackAcrossAMove(t *testing.T) {
 		})
 	}
 }
+
+func TestRetireAfterAStaticQueueHasMoved(t *testing.T) {
+	afterAMove(t, func(f *fleet, c *StaticCluster) {
+		f.fails("broker retire", "name=broker-a", "static topic T")
+		f.fails("broker retire", "name=broker-b", "static topic T")
+		Permitted(f, c.A.Purge("T", Everything))
+		require.Equal(f, []string{"d"}, ackAll(c.B, true))
+		f.fails("broker retire", "name=broker-a", "static topic T") // B still asks it
+		Elapse(5 * time.Minute)
+		f.must("broker retire", "name=broker-a grace=0s")
+	})
+}
