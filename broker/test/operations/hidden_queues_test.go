@@ -136,3 +136,23 @@ func TestFewerWriteQueuesDrainThoseThatAreNotRead(t *testing.T) {
 		})
 	}
 }
+
+func TestShrinkDrainsAPriorityTopic(t *testing.T) {
+	twoBrokers(t, "useSeparateRetryQueue=true\n", func(f *fleet) {
+		Permitted(f, f.a.Do(TopicRequest("P", 2, 6, "+message.type=PRIORITY")))
+		const shrink, high = "topic=P brokers=broker-a queues=1", codec.PropPriority + "\x011"
+		f.a.Commit("g", "P", 1, 0)
+		f.a.MustSend("P", 0, high, "before")
+		Elapse(time.Second)
+		f.fails("topic update", shrink, "1 unread messages")
+		f.a.MustSend("P", 0, high, "during")
+		Elapse(time.Second)
+		require.Equal(f, []string{"before", "during"}, PopTexts(f.a.PopN("P", 2, time.Minute)))
+		Elapse(2 * time.Minute)
+		retries := f.a.PopN("P", 1, time.Minute)
+		require.Equal(f, []string{"before"}, PopTexts(retries))
+		f.must("topic update", shrink)
+		Elapse(2 * time.Minute)
+		require.ElementsMatch(f, []string{"before", "during"}, PopTexts(f.a.PopN("P", 32, time.Minute)))
+	})
+}
