@@ -27,7 +27,7 @@ func (svc *Service) updateTopics(list ...body.TopicConfig) error {
 		return err
 	}
 	for _, c := range list {
-		if err := checkMapped(&c, svc.o.Statics.Get(c.TopicName)); err != nil {
+		if err := checkMapped(c.ReadQueueNums, svc.o.Statics.Get(c.TopicName)); err != nil { // a readable queue takes sends
 			return err
 		}
 	}
@@ -83,7 +83,7 @@ func (svc *Service) UpdateStaticTopic(c body.TopicConfig, d *body.TopicQueueMapp
 		return refusal.Newf(codec.RespInvalidParameter, "the mapping is for topic %q, the request for %q", d.Topic,
 			c.TopicName)
 	}
-	if err := checkMapped(&c, d); err != nil {
+	if err := checkMapped(min(c.ReadQueueNums, c.WriteQueueNums), d); err != nil {
 		return err
 	}
 	if old := svc.o.Topics.Get(c.TopicName); old != nil {
@@ -98,16 +98,16 @@ func (svc *Service) UpdateStaticTopic(c body.TopicConfig, d *body.TopicQueueMapp
 	return svc.o.StaticQueues.Seal(d.Topic)
 }
 
-// checkMapped refuses a topic that lacks a queue of its mapping, which may be nil.
-func checkMapped(c *body.TopicConfig, d *body.TopicQueueMappingDetail) error {
+// checkMapped refuses a number of queues that leaves out one of a mapping, which may be nil.
+func checkMapped(queues int32, d *body.TopicQueueMappingDetail) error {
 	if d == nil {
 		return nil
 	}
 	for id, items := range d.HostedQueues {
 		for _, it := range items {
-			if n := min(c.ReadQueueNums, c.WriteQueueNums); it.BrokerName == d.BrokerName && it.QueueID >= n {
+			if it.BrokerName == d.BrokerName && it.QueueID >= queues {
 				return refusal.Newf(codec.RespInvalidParameter, "logical queue %d needs the physical queue %d, and there are %d",
-					id, it.QueueID, n)
+					id, it.QueueID, queues)
 			}
 		}
 	}

@@ -169,6 +169,10 @@ func TestUpdateKeepsTheQueuesOfAStaticTopic(t *testing.T) {
 	c := movedWithBacklog(t, "")
 	require.Equal(t, codec.RespInvalidParameter, c.B.Do(TopicRequest("T", 2, 6, "")).Code)
 	require.Equal(t, []string{"b", "c", "d"}, resume(t, c.B))
+	fewerWrites := TopicRequest("T", 3, 6, "")
+	fewerWrites.Set("writeQueueNums", "1")
+	Permitted(t, c.B.Do(fewerWrites))
+	c.B.MustSend("T", 1, "", "e")
 	c.B.CreateTopic("T", 3, codec.PermRead)
 }
 
