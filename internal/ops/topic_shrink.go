@@ -44,6 +44,9 @@ func (u unread) phrase() *phrase {
 }
 
 func (sh *shrink) plan(ctx context.Context, p *Plan, action string, drain bool) error {
+	if err := sh.checkMapping(ctx); err != nil {
+		return err
+	}
 	sh.s.warnf("with fewer queues, the keys of %s move and can be consumed out of order once; let its mirrors "+
 		"catch up first", sh.after.Topic)
 	// The drain also opens the queues that were only written, which consumers find with their next route.
@@ -69,6 +72,18 @@ func (sh *shrink) plan(ctx context.Context, p *Plan, action string, drain bool) 
 		action = sh.s.textf("%s; first drains %s", action, left.phrase())
 	}
 	p.add(sh.broker.String(), action, func(ctx context.Context) (string, error) { return "", sh.run(ctx, p) })
+	return nil
+}
+
+// checkMapping refuses at once what the broker would refuse after the drain. Other errors are left to the later requests.
+func (sh *shrink) checkMapping(ctx context.Context) error {
+	h := &codec.TopicRequestHeader{TopicHeader: codec.TopicHeader{Logical: new(true)}, Topic: sh.after.Topic}
+	share, err := Decode[topicShare](sh.s.Call(ctx, sh.broker, Request(codec.ReqGetTopicConfig, h)))
+	if err == nil {
+		if err := insight.CheckMapped(sh.after.ReadQueueNums, share.MappingDetail); err != nil {
+			return Invalidf("%w", err)
+		}
+	}
 	return nil
 }
 

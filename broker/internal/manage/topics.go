@@ -11,6 +11,7 @@ import (
 	"skylark/broker/topic"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/shared/insight"
 )
 
 // UpdateTopic creates or changes a topic. attributes lists changes in the form "+key=value,-key".
@@ -26,8 +27,8 @@ func (svc *Service) updateTopics(list ...body.TopicConfig) error {
 	if err := svc.o.Topics.Check(list...); err != nil {
 		return err
 	}
-	for _, c := range list {
-		if err := checkMapped(c.ReadQueueNums, svc.o.Statics.Get(c.TopicName)); err != nil { // a readable queue takes sends
+	for _, c := range list { // a readable queue also takes sends
+		if err := insight.CheckMapped(c.ReadQueueNums, svc.o.Statics.Get(c.TopicName)); err != nil {
 			return err
 		}
 	}
@@ -83,7 +84,7 @@ func (svc *Service) UpdateStaticTopic(c body.TopicConfig, d *body.TopicQueueMapp
 		return refusal.Newf(codec.RespInvalidParameter, "the mapping is for topic %q, the request for %q", d.Topic,
 			c.TopicName)
 	}
-	if err := checkMapped(min(c.ReadQueueNums, c.WriteQueueNums), d); err != nil {
+	if err := insight.CheckMapped(min(c.ReadQueueNums, c.WriteQueueNums), d); err != nil {
 		return err
 	}
 	if old := svc.o.Topics.Get(c.TopicName); old != nil {
@@ -96,22 +97,6 @@ func (svc *Service) UpdateStaticTopic(c body.TopicConfig, d *body.TopicQueueMapp
 		return err
 	}
 	return svc.o.StaticQueues.Seal(d.Topic)
-}
-
-// checkMapped refuses a number of queues that leaves out one of a mapping, which may be nil.
-func checkMapped(queues int32, d *body.TopicQueueMappingDetail) error {
-	if d == nil {
-		return nil
-	}
-	for id, items := range d.HostedQueues {
-		for _, it := range items {
-			if it.BrokerName == d.BrokerName && it.QueueID >= queues {
-				return refusal.Newf(codec.RespInvalidParameter, "logical queue %d needs the physical queue %d, and there are %d",
-					id, it.QueueID, queues)
-			}
-		}
-	}
-	return nil
 }
 
 // storeStaticTopic stores the mapping first, because the topic's registration carries it.

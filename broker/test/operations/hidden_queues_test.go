@@ -144,7 +144,7 @@ func TestShrinkDrainsAPriorityTopic(t *testing.T) {
 		f.a.Commit("g", "P", 1, 0)
 		f.a.MustSend("P", 0, high, "before")
 		Elapse(time.Second)
-		f.fails("topic update", shrink, "1 unread messages")
+		f.fails("topic update", shrink, "1 unread message ")
 		f.a.MustSend("P", 0, high, "during")
 		Elapse(time.Second)
 		require.Equal(f, []string{"before", "during"}, PopTexts(f.a.PopN("P", 2, time.Minute)))

@@ -304,6 +304,13 @@ func TestResetLeadsARunningConsumerBackAcrossAMove(t *testing.T) {
 	}
 }
 
+func TestDrainOfAMappedQueueIsRefusedBeforeItBegins(t *testing.T) {
+	afterAMove(t, func(f *fleet, c *StaticCluster) {
+		_, err := f.plan("topic update", "topic=T brokers=broker-b queues=2")
+		require.ErrorContains(f, err, "logical queue 1 needs the physical queue 2")
+	})
+}
+
 func TestRetireAfterAStaticQueueHasMoved(t *testing.T) {
 	afterAMove(t, func(f *fleet, c *StaticCluster) {
 		f.fails("broker retire", "name=broker-a", "static topic T")
