@@ -1,36 +1,107 @@
 package receive
 
 import (
+	"cmp"
+	"fmt"
+	"slices"
 	"time"
 
+	"skylark/broker/internal/msgprop"
+	"skylark/broker/internal/refusal"
+	"skylark/broker/pop"
 	"skylark/codec"
+	"skylark/store"
 )
 
 const (
-	// moveRetriesInterval is how often the POP retries of groups that have changed to pulls are looked for.
+	// moveRetriesInterval is how often the retries of groups that have changed their kind of consumer are looked for.
 	moveRetriesInterval = 10 * time.Second
 	// maxMoves bounds the reads for one group and topic in one round.
 	maxMoves = 1024
+	// unreadRetryMillis is how long a retry is left to push consumers whose heartbeats do not reach this broker.
+	unreadRetryMillis = 30_000
 )
 
-// moveRetries gives pull consumers the retries that their group has left when it stopped popping.
+// moveRetries gives push consumers the retries that their group has left when it stopped popping, and the other way round.
+// Lite pull consumers get theirs from the retry topics of POP.
 func (svc *Service) moveRetries() {
 	if svc.o.Self.IsSlave() {
 		return
 	}
-	for _, group := range svc.o.Consumers.Groups() {
-		members, retry := svc.o.Consumers.Get(group), codec.RetryTopic(group)
-		if members == nil || members.Subscriptions()[retry] == nil || svc.readableQueues(retry) == 0 {
-			continue
+	for _, g := range svc.o.Groups.All() {
+		members, retry := svc.o.Consumers.Get(g.Name), codec.RetryTopic(g.Name)
+		move, topics := svc.engine.MoveRetries, []string(nil)
+		switch read := svc.o.Consumers.PoppedTopics(g.Name); { // lite pulls count too
+		case svc.readableQueues(retry) == 0:
+		case members != nil && members.Subscriptions()[retry] != nil:
+			for topic := range members.Subscriptions() {
+				if topic != retry && !svc.engine.PoppedLately(topic, g.Name) {
+					topics = append(topics, topic)
+				}
+			}
+		case len(read) > 0 && !slices.Contains(read, retry) && (members == nil || !members.Broadcasting()):
+			move, topics = svc.moveToPops, []string{retry}
 		}
-		for topic := range members.Subscriptions() {
-			for n, more := 0, topic != retry && !svc.engine.PoppedLately(topic, group); more && n < maxMoves; n++ {
+		for _, topic := range topics {
+			for n, more := 0, true; more && n < maxMoves; n++ {
 				var err error
-				if more, err = svc.engine.MoveRetries(topic, group); err != nil {
-					svc.o.Log.Warn("POP retries not moved to the pull consumers", "topic", topic, "group", group, "error", err)
+				if more, err = move(topic, g.Name); err != nil {
+					svc.o.Log.Warn("retries not moved to the present consumers", "topic", topic, "group", g.Name, "error", err)
 					break
 				}
 			}
 		}
 	}
+}
+
+// moveToPops moves some messages out of the retry topic of push consumers, and reports whether more may be left.
+func (svc *Service) moveToPops(retry, group string) (more bool, err error) {
+	for _, id := range svc.o.Store.Queues(retry) {
+		from, _ := svc.engine.Position(retry, group, id)
+		if from = max(from, svc.o.Store.MinOffset(retry, id)); from >= svc.o.Store.MaxOffset(retry, id) ||
+			svc.o.Clock.Millis()-svc.o.Store.StoreTimeOf(retry, id, from) < unreadRetryMillis {
+			continue
+		}
+		q := pop.GroupQueue{Topic: retry, Group: group, QueueID: id}
+		next, err := svc.engine.EachRetry(q, from, maxPopMsgs, func(rec *codec.Record) error {
+			err := svc.copyForPops(rec, group)
+			if err == nil {
+				svc.engine.FinishRetries(q, rec.QueueOffset+1)
+			}
+			return err
+		})
+		if err != nil {
+			return false, err
+		}
+		svc.engine.FinishRetries(q, next)
+		more = more || next > from
+	}
+	return more, nil
+}
+
+// copyForPops stores the retry of a push consumer as one of POP, or as a dead letter if no pop here can get it.
+func (svc *Service) copyForPops(rec *codec.Record, group string) error {
+	origin, _ := rec.Property(codec.PropRetryTopic)
+	m, topic := rec.Message(), string(origin)
+	m.Topic, m.QueueID, m.PreparedTransactionOffset = svc.engine.RetryTopics(topic, group)[0], 0, 0
+	m.Properties = codec.RemoveProperty(nil, rec.Properties, codec.PropDelayTimeLevel, msgprop.OriginGroup)
+	named, fits := msgprop.Fit(codec.AppendProperty(codec.RemoveProperty(nil, m.Properties, codec.PropRetryTopic),
+		msgprop.OriginGroup, group))
+	if !fits || svc.readableQueues(topic) == 0 || len(m.Topic) > codec.MaxRetryTopicLength {
+		m.Topic = codec.DLQTopic(group)
+	} else {
+		m.Properties, m.BornHost = named, svc.o.Self.StoreHost()
+		defer svc.engine.FinishRetries(pop.GroupQueue{Topic: m.Topic, Group: group}, 0) // gives the group an offset there
+	}
+	if err := svc.createRetryTopic(m.Topic); err != nil {
+		return err
+	}
+	m.StoreHost = svc.o.Self.StoreHost()
+	put, alive := svc.o.Delivery.Forward(m, cmp.Or(topic, string(rec.Topic)), rec.PhyOffset)
+	if alive && put.Status != store.PutOK {
+		return fmt.Errorf("%v: %w", put.Status, refusal.Put(&put))
+	} else if alive {
+		svc.countStored(m, &put)
+	}
+	return nil
 }

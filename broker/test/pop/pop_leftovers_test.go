@@ -138,3 +138,57 @@ func TestMessageThatAPopPushConsumerAlwaysFailsBecomesADeadLetter(t *testing.T) 
 	f("slow before the heartbeat", old, consumer{limit: 3, unnamed: true}, 0)
 	f("other program", old, consumer{limit: 16}, 15)
 }
+
+// Only remoting push consumers read the retry topic of a group that pulls.
+func TestRetriesOfPushConsumersReachTheirSuccessors(t *testing.T) {
+	pops := func(b *Instance) (got []string) {
+		list, _ := PopAnswer(b.T, b.Do(PopRequest("T", -1, 32, time.Hour, 0,
+			func(h *codec.PopMessageRequestHeader) { h.ExpType, h.Exp = "TAG", "A" })))
+		for _, m := range list {
+			require.EqualValues(b.T, 1, m.Reconsume)
+			require.NotContains(b.T, string(m.Props), codec.PropDelayTimeLevel+"\x01")
+		}
+		ackEach(b, list)
+		return PopTexts(list)
+	}
+	pulls := func(b *Instance) []string {
+		cd := Consumer(b.T, "g", 1, "T *")
+		cd.ConsumeType = body.ConsumeActively
+		b.Beat("lite", cd)
+		got, _ := b.PullOn(0, 3)
+		return got
+	}
+	f := func(name string, pushStays bool, read func(*Instance) []string, want ...string) {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				b, retry := StartPopBroker(t, ""), codec.RetryTopic("g")
+				join := func() { b.Beat("push", Consumer(t, "g", 1, "T *", retry+" *")) }
+				join()
+				b.SendN("T", 0, 3)
+				for i, level := range []int32{1, 1, 4} {
+					Permitted(t, b.SendBack("g", b.All("T", 0)[i].PhyOffset, level, nil))
+				}
+				b.MustSend(retry, 0, codec.PropRetryTopic+"\x01elsewhere", "foreign")
+				Elapse(2 * time.Second)
+				b.Commit("g", "T", 0, 3)
+				b = b.Restart()
+				var got []string
+				for range 10 {
+					if pushStays {
+						join()
+					}
+					got = append(got, read(b)...)
+					Elapse(10 * time.Second)
+				}
+				require.Equal(t, want, got)
+				if !pushStays {
+					require.Equal(t, []string{"foreign"}, b.DeadLetters("g"))
+					require.EqualValues(t, 4, b.Kill().OffsetOfGroup("g", retry, 0))
+				}
+			})
+		})
+	}
+	f("gRPC", false, pops, "m0", "m1", "m2")
+	f("lite pull", false, pulls, "m0", "m1", "m2")
+	f("a push consumer stays", true, pops)
+}
