@@ -73,6 +73,7 @@ const blockedAfterMillis = 1000
 // BlockedKeys lists up to most keys of a queue, the oldest message first. It may wait for the disk.
 func (s *Service) BlockedKeys(q GroupQueue, most int) (list []BlockedKey) {
 	key, now := queueKey{q.Topic, q.Group, q.QueueID}, s.o.Clock.Millis()
+	first := s.o.Store.MinOffset(q.Topic, q.QueueID)
 	var newest []codec.QueueOffset // of each key
 	s.table.Load().withKeyed(key, func(k *keyorder.Queue) {
 		for m := range k.All {
@@ -84,7 +85,9 @@ func (s *Service) BlockedKeys(q GroupQueue, most int) (list []BlockedKey) {
 				for ; m.Later() != nil; m = m.Later() {
 					b.Waiting++
 				}
-				list, newest = append(list, b), append(newest, m.Offset)
+				if m.Offset >= first { // else all its messages are gone
+					list, newest = append(list, b), append(newest, m.Offset)
+				}
 			}
 		}
 	})
