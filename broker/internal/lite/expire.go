@@ -34,7 +34,7 @@ func (svc *Service) isExpiring(queue string) bool {
 }
 
 // isLive is false for a lite topic whose parent was deleted, and for one that is idle and that no group still has to finish.
-func (svc *Service) isLive(queue string) bool {
+func (svc *Service) isLive(queue string, wildcards map[string][]string) bool {
 	parent, _, ok := codec.SplitLiteQueue(queue)
 	t := svc.o.Topics.Get(parent)
 	if !ok || t == nil || t.LiteExpiry() <= 0 {
@@ -48,7 +48,24 @@ func (svc *Service) isLive(queue string) bool {
 	if last <= 0 || svc.o.Clock.Millis()-last <= max(t.LiteExpiry().Milliseconds(), svc.o.Config.Broker().MinLiteTTl) {
 		return true
 	}
-	return slices.ContainsFunc(svc.o.Offsets.GroupsOf(queue), func(g string) bool { return svc.isBehind(g, queue) })
+	groups := slices.Concat(svc.o.Offsets.GroupsOf(queue), wildcards[parent]) // a group has no offset before its first pop
+	svc.mu.Lock()
+	for s := range svc.listeners[queue] {
+		groups = append(groups, s.group)
+	}
+	svc.mu.Unlock()
+	return slices.ContainsFunc(groups, func(g string) bool { return svc.isBehind(g, queue) })
+}
+
+// withoutLive takes the live queues out of a list.
+func (svc *Service) withoutLive(queues []string) []string {
+	wildcards := map[string][]string{} // the groups of each parent topic
+	for _, g := range svc.o.Groups.All() {
+		if isWildcard(g) {
+			wildcards[g.LiteParent()] = append(wildcards[g.LiteParent()], g.Name)
+		}
+	}
+	return slices.DeleteFunc(queues, func(name string) bool { return svc.isLive(name, wildcards) })
 }
 
 // expireTopics deletes the lite topics that are no longer live, until stop is closed. Slaves follow their master's
@@ -57,7 +74,7 @@ func (svc *Service) expireTopics(stop <-chan struct{}) {
 	if svc.o.Self.IsSlave() || svc.o.Store.LightQueues() == 0 {
 		return
 	}
-	for batch := range slices.Chunk(slices.DeleteFunc(svc.o.Store.Topics(), svc.isLive), expiryBatch) {
+	for batch := range slices.Chunk(svc.withoutLive(svc.o.Store.Topics()), expiryBatch) {
 		if chans.Closed(stop) {
 			return
 		}
@@ -88,7 +105,7 @@ func (svc *Service) expire(candidates []string) error {
 	if svc.o.Store.Dispatch(); svc.o.Store.DispatchedWhere() < end || svc.o.Self.IsSlave() {
 		return nil // a message may be on its way to one of the queues; the next round tries again
 	}
-	idle := slices.DeleteFunc(slices.Clone(candidates), svc.isLive)
+	idle := svc.withoutLive(slices.Clone(candidates))
 	// The offsets go first. After a crash, one that outlived its queue would skip the messages of a new one.
 	svc.o.Pop().Forget(func(queue, _ string) bool { return slices.Contains(idle, queue) })
 	for _, name := range idle {

@@ -20,8 +20,13 @@ const maxClientIDBytes = 1024
 // clientKey has no id for a wildcard group, whose members share one subscriber.
 type clientKey struct{ group, id string }
 
+func isWildcard(g *group.Group) bool {
+	_, ok := g.Config.Attributes[group.LiteWildcard]
+	return ok
+}
+
 func keyOf(g *group.Group, clientID string) clientKey {
-	if _, wildcard := g.Config.Attributes[group.LiteWildcard]; wildcard {
+	if isWildcard(g) {
 		clientID = ""
 	}
 	return clientKey{g.Name, clientID}

@@ -149,6 +149,27 @@ func TestIdleLiteTopicsExpire(t *testing.T) {
 	})
 }
 
+// A group has no offset in a lite topic before its first pop.
+func TestLiteTopicWaitsForAGroupThatHasNotBegunIt(t *testing.T) {
+	for _, wildcard := range []bool{false, true} {
+		withLiteBroker(t, "minLiteTTl=0\nliteTtlCheckInterval=10000\n", func(t *testing.T, b liteBroker) {
+			if wildcard {
+				Permitted(t, b.GroupAttribute("+lite.sub.wildcard", "true"))
+			} else {
+				Permitted(t, b.subscribe("one", body.LiteCompleteAdd, nil, "a"))
+				b.publish("unwanted", "u1")
+			}
+			b.publish("a", "a1")
+			Elapse(75 * time.Second)
+			require.Equal(t, 1, b.Store().LightQueues())
+			Permitted(t, b.subscribe("one", body.LiteCompleteAdd, nil, "a"))
+			b.respondTo(b.expect("one", "a1"), codec.ReqAckMessage)
+			Elapse(15 * time.Second)
+			require.Zero(t, b.Store().LightQueues())
+		})
+	}
+}
+
 // Expiry stops after the batch that reaches the limit. The other lite topics keep their messages.
 func TestLiteExpiryStopsAtItsLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
