@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"skylark/broker/group"
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/shared/insight"
@@ -184,7 +185,7 @@ func (s *Session) resender(a *ResendArgs, views []Answer[*insight.Group]) (resen
 	const wayOut = "resend to the topic instead, where every group gets them"
 	var pops, pulls, ordered bool
 	for _, r := range views {
-		if c := r.Value.Config; c != nil && c.RetryQueueNums <= 0 {
+		if c := r.Value.Config; c != nil && (c.RetryQueueNums <= 0 || c.Attributes[group.LiteBindTopic] != "") {
 			return nil, Invalidf("group %s has no retry queue; %s", a.Group, wayOut)
 		} else if c != nil {
 			ordered = ordered || c.ConsumeMessageOrderly

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"skylark/broker/group"
 	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
@@ -112,6 +113,10 @@ func (s *Session) ResetOffsets(ctx context.Context, a *ResetArgs) (*Plan, error)
 	}
 	p := &Plan{Destructive: true}
 	for _, r := range views {
+		if c := r.Value.Config; c != nil && c.Attributes[group.LiteBindTopic] == a.Topic {
+			return nil, Invalidf("group %s has its offsets in the lite topics of %s; reset each of them under the name '%s'",
+				a.Group, a.Topic, codec.LiteQueue(a.Topic, "NAME"))
+		}
 		first := len(p.Offsets)
 		for _, q := range queues {
 			if q.At != r.Broker {

@@ -178,3 +178,22 @@ func TestStoryCountsOnlyUnfinishedMessagesAhead(t *testing.T) {
 		})
 	}
 }
+
+// Such a group reads neither the queues of the parent topic nor a retry topic.
+func TestChangesThatCannotReachALiteGroupAreRefused(t *testing.T) {
+	twoBrokers(t, "enableLmq=true\nenableMultiDispatch=true\n", func(f *fleet) {
+		f.a.LimitTopic("P", 1, "+message.type=LITE")
+		Permitted(f, f.a.GroupAttribute("+lite.bind.topic", "P"))
+		queue, at := codec.LiteQueue("P", "a"), LogOffset(f.T, f.a.MustSend("P", 0, codec.PropLiteTopic+"\x01a", "m"))
+		Permitted(f, f.a.SendBack("g", at, -1, nil))
+		Elapse(time.Second)
+		f.a.Commit("g", queue, 0, 1)
+		f.fails("group reset", "group=g topic=P to=earliest", "%LMQ%$P$NAME")
+		f.must("group reset", "group=g topic="+queue+" to=earliest")
+		require.Zero(f, f.a.OffsetOfGroup("g", queue, 0))
+		f.fails("dlq resend", "group=g", "resend to the topic instead")
+		f.must("dlq resend", "group=g toTopic=true")
+		Elapse(time.Second)
+		require.EqualValues(f, 2, f.a.LagOf("g"))
+	})
+}

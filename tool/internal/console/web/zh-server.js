@@ -113,6 +113,8 @@ export default {
   "{} brokers have queue {}; select one": '{} 个 Broker 都有队列 {}；请选择一个',
   "reset group {} in {} queues of {}": '重置消费组 {0} 在 {2} 的 {1} 个队列中的位点',
   "no broker has both group {} and topic {}": '没有 Broker 同时有消费组 {} 和主题 {}',
+  "group {} has its offsets in the lite topics of {}; reset each of them under the name '{}'":
+    "消费组 {} 的位点在 {} 的轻量主题中；请按名称 '{}' 逐个重置",
   "{} queues are on brokers that do not know group {}": '{} 个队列所在的 Broker 没有消费组 {}',
   "offset {} is not in [{}, {}]": '位点 {} 不在 [{}, {}] 之内',
   "{} resets a single queue only with useServerSideResetOffset, or while the group is offline": '{} 只有启用 useServerSideResetOffset 或消费组离线时才能重置单个队列',
