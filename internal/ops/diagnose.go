@@ -317,6 +317,8 @@ func diagnose(before, after *Group, window time.Duration, retries int64) *Diagno
 		f := d.add(UnownedQueue, m.unowned, "")
 		if _, _, isLite := codec.SplitLiteQueue(m.unowned[0].Topic); isLite {
 			f.Advice = "Check that a member subscribes to these lite topics, and that it is not frozen."
+		} else if !slices.ContainsFunc(after.Queues, func(q Progress) bool { return q.Owner != "" || q.Popped }) {
+			f.Advice = "No member reads any queue. Look in the consumers' logs for requests that are refused, or for a frozen member."
 		}
 	}
 	if len(m.limited) > 0 {

@@ -85,6 +85,7 @@ func TestAdviceFitsWhatHoldsTheGroupUp(t *testing.T) {
 			f.a.PopOrdered("", 30)
 			require.Empty(f, f.a.PopOrdered("", 30))
 		}, "Each holds back only its own key"},
+		"no request of a member gets through": {func(f *fleet) { f.a.SendKeyed("a:1") }, "refused"},
 		"nobody subscribes to a lite topic": {func(f *fleet) {
 			f.a.LimitTopic("P", 1, "+message.type=LITE")
 			Permitted(f, f.a.GroupAttribute("+lite.bind.topic", "P"))

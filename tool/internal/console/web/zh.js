@@ -369,6 +369,8 @@ export default {
   'Enable the group.': '请启用该消费组。',
   'The group subscribes to a topic that no broker has': '消费组订阅的主题在任何 Broker 上都不存在',
   "Check the topic's name in the consumers, or create the topic.": '请检查消费者中的主题名称，或创建该主题。',
+  "No member reads any queue. Look in the consumers' logs for requests that are refused, or for a frozen member.":
+    '没有成员在读取任何队列。请在消费者日志中查找被拒绝的请求，或检查是否有成员卡死。',
   'The group may not read a topic': '消费组无权读取某个主题',
   "Restore the read permission in the topic's perm or in brokerPermission, or lift the group's ban on it.":
     '请在主题的 perm 或 brokerPermission 中恢复读权限，或解除该消费组对此主题的禁读设置。',
