@@ -2,6 +2,7 @@ package consume
 
 import (
 	"slices"
+	"strings"
 
 	"skylark/broker/internal/refusal"
 	"skylark/codec"
@@ -95,6 +96,9 @@ func (q *Pull) ownSubscription() (ok bool, outcome pullOutcome) {
 		if _, shared := q.svc.o.Offsets.Query(q.group.Name, q.topic.Name, q.Header.QueueID); shared { // else it may broadcast
 			q.svc.o.Consumers.Compensate(q.group.Name, q.topic.Name, sub)
 		}
+	}
+	if g, ok := strings.CutPrefix(q.topic.Name, codec.RetryTopicPrefix); ok && g == q.group.Name && q.first && !q.Mirror {
+		q.svc.o.Consumers.Compensate(g, q.topic.Name, sub) // a proxy may keep the heartbeats of a push consumer
 	}
 	return q.allowed()
 }

@@ -18,20 +18,22 @@ const (
 	moveRetriesInterval = 10 * time.Second
 	// maxMoves bounds the reads for one group and topic in one round.
 	maxMoves = 1024
-	// unreadRetryMillis is how long a retry is left to push consumers whose heartbeats do not reach this broker.
-	unreadRetryMillis = 30_000
+	// absentRounds is how many rounds a push consumer has to show up, as after a restart. Its heartbeats are 30 s apart.
+	absentRounds = 6
 )
 
 // moveRetries gives push consumers the retries that their group has left when it stopped popping, and the other way round.
 // Lite pull consumers get theirs from the retry topics of POP.
 func (svc *Service) moveRetries() {
+	before := svc.withoutPush
+	svc.withoutPush = map[string]int{}
 	if svc.o.Self.IsSlave() {
 		return
 	}
 	for _, g := range svc.o.Groups.All() {
 		members, retry := svc.o.Consumers.Get(g.Name), codec.RetryTopic(g.Name)
 		move, topics := svc.engine.MoveRetries, []string(nil)
-		switch read := svc.o.Consumers.PoppedTopics(g.Name); { // lite pulls count too
+		switch read := svc.o.Consumers.PoppedTopics(g.Name); { // lite pulls and those of the retry topic count too
 		case svc.readableQueues(retry) == 0:
 		case members != nil && members.Subscriptions()[retry] != nil:
 			for topic := range members.Subscriptions() {
@@ -40,7 +42,9 @@ func (svc *Service) moveRetries() {
 				}
 			}
 		case len(read) > 0 && !slices.Contains(read, retry) && (members == nil || !members.Broadcasting()):
-			move, topics = svc.moveToPops, []string{retry}
+			if svc.withoutPush[g.Name] = before[g.Name] + 1; before[g.Name] >= absentRounds {
+				move, topics = svc.moveToPops, []string{retry}
+			}
 		}
 		for _, topic := range topics {
 			for n, more := 0, true; more && n < maxMoves; n++ {
@@ -58,8 +62,7 @@ func (svc *Service) moveRetries() {
 func (svc *Service) moveToPops(retry, group string) (more bool, err error) {
 	for _, id := range svc.o.Store.Queues(retry) {
 		from, _ := svc.engine.Position(retry, group, id)
-		if from = max(from, svc.o.Store.MinOffset(retry, id)); from >= svc.o.Store.MaxOffset(retry, id) ||
-			svc.o.Clock.Millis()-svc.o.Store.StoreTimeOf(retry, id, from) < unreadRetryMillis {
+		if from = max(from, svc.o.Store.MinOffset(retry, id)); from >= svc.o.Store.MaxOffset(retry, id) {
 			continue
 		}
 		q := pop.GroupQueue{Topic: retry, Group: group, QueueID: id}

@@ -94,6 +94,7 @@ type Service struct {
 	// unconfirmed is the log offset of the last pop that the replicas did not confirm in time, or 0.
 	unconfirmed atomic.Int64
 	unreleased  chan *pop.Response // pops that have failed after they took messages
+	withoutPush map[string]int     // the rounds of moveRetries for which a group has had only other consumers
 }
 
 // MaxOpen bounds the check points whose messages are invisible: about 120 MiB.

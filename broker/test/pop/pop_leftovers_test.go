@@ -192,3 +192,28 @@ func TestRetriesOfPushConsumersReachTheirSuccessors(t *testing.T) {
 	f("lite pull", false, pulls, "m0", "m1", "m2")
 	f("a push consumer stays", true, pops)
 }
+
+// The group pops too, and its push consumer has held a retry for a long time.
+func TestPushConsumersWithoutAHeartbeatKeepTheirRetries(t *testing.T) {
+	retry := codec.RetryTopic("g")
+	f := func(name string, rounds int, each func(*Instance)) {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				b := StartPopBroker(t, "")
+				b.CreateTopic("T", 1, 6)
+				b.Beat("push", Consumer(t, "g", 1, "T *", retry+" *"))
+				b.MustSend(retry, 0, codec.PropRetryTopic+"\x01elsewhere", "foreign")
+				Elapse(time.Minute)
+				b = b.Restart()
+				for range rounds {
+					b.PopAs("g", "T")
+					each(b)
+					Elapse(10 * time.Second)
+				}
+				require.Empty(t, b.DeadLetters("g"))
+			})
+		})
+	}
+	f("until the first one after a restart", 4, func(*Instance) {})
+	f("behind a proxy", 10, func(b *Instance) { b.Pull(retry, 0, 1) })
+}
