@@ -165,6 +165,9 @@ func (s *Session) DiagnoseGroup(ctx context.Context, a *DiagnoseArgs) (*Diagnosi
 
 // missingTopics lists the subscribed topics that no broker has. It asks about maxAskedTopics at most.
 func (s *Session) missingTopics(ctx context.Context, g *Group) (missing []string) {
+	if s.Direct+s.Cluster+s.Broker != "" { // the other brokers may have them
+		return nil
+	}
 	asked := 0
 	for _, topic := range sortedKeys(g.subscribed) {
 		if codec.IsLMQ(topic) || codec.IsRetryTopic(topic) ||

@@ -65,6 +65,8 @@ func TestDiagnosisNamesASubscribedTopicThatDoesNotExist(t *testing.T) {
 		require.Equal(f, "missing-topic: Orders", fmt.Sprint(found.Cause, ": ", found.Detail))
 		f.b.CreateTopic("Orders", 1, 6)
 		require.Equal(f, ops.Healthy, diagnose()[0].Cause)
+		f.target.Broker = "broker-a"
+		require.Equal(f, ops.Healthy, diagnose()[0].Cause, "another broker has the topics")
 	})
 }
 
