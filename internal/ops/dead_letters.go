@@ -183,12 +183,12 @@ func (s *Session) resender(a *ResendArgs, views []Answer[*insight.Group]) (resen
 		}, nil
 	}
 	const wayOut = "resend to the topic instead, where every group gets them"
-	var pops, pulls, ordered bool
+	var pops, pulls, ordered, lite bool
 	for _, r := range views {
-		if c := r.Value.Config; c != nil && (c.RetryQueueNums <= 0 || c.Attributes[group.LiteBindTopic] != "") {
+		if c := r.Value.Config; c != nil && c.RetryQueueNums <= 0 {
 			return nil, Invalidf("group %s has no retry queue; %s", a.Group, wayOut)
 		} else if c != nil {
-			ordered = ordered || c.ConsumeMessageOrderly
+			ordered, lite = ordered || c.ConsumeMessageOrderly, lite || c.Attributes[group.LiteBindTopic] != ""
 		}
 		for _, q := range r.Value.Queues {
 			pulls = pulls || q.Topic == codec.RetryTopic(a.Group)
@@ -197,6 +197,8 @@ func (s *Session) resender(a *ResendArgs, views []Answer[*insight.Group]) (resen
 	}
 	code := codec.ReqConsumerSendMsgBack
 	switch {
+	case lite && !pulls:
+		return nil, Invalidf("group %s has no retry queue; %s", a.Group, wayOut)
 	case ordered && (pops || !pulls):
 		return nil, Invalidf("the ordered group %s reads no retries; %s", a.Group, wayOut)
 	case pops:

@@ -112,11 +112,9 @@ func (s *Session) ResetOffsets(ctx context.Context, a *ResetArgs) (*Plan, error)
 		return nil, Invalidf("%d brokers have queue %d; select one", len(queues), *a.Queue)
 	}
 	p := &Plan{Destructive: true}
+	var lite, begun bool
 	for _, r := range views {
-		if c := r.Value.Config; c != nil && c.Attributes[group.LiteBindTopic] == a.Topic {
-			return nil, Invalidf("group %s has its offsets in the lite topics of %s; reset each of them under the name '%s'",
-				a.Group, a.Topic, codec.LiteQueue(a.Topic, "NAME"))
-		}
+		lite = lite || r.Value.Config != nil && r.Value.Config.Attributes[group.LiteBindTopic] == a.Topic
 		first := len(p.Offsets)
 		for _, q := range queues {
 			if q.At != r.Broker {
@@ -126,7 +124,7 @@ func (s *Session) ResetOffsets(ctx context.Context, a *ResetArgs) (*Plan, error)
 			if err != nil {
 				return nil, err
 			}
-			p.Offsets = append(p.Offsets, change)
+			p.Offsets, begun = append(p.Offsets, change), begun || change.From > q.MinOffset
 		}
 		if changes := p.Offsets[first:]; len(changes) > 0 {
 			action := s.textf("reset group %s in %d queues of %s", a.Group, len(changes), a.Topic)
@@ -137,6 +135,9 @@ func (s *Session) ResetOffsets(ctx context.Context, a *ResetArgs) (*Plan, error)
 	}
 	if len(p.Offsets) == 0 {
 		return nil, notFoundf("no broker has both group %q and topic %q", a.Group, a.Topic)
+	} else if lite && !begun {
+		return nil, Invalidf("group %s has its offsets in the lite topics of %s; reset each of them under the name '%s'",
+			a.Group, a.Topic, codec.LiteQueue(a.Topic, "NAME"))
 	}
 	if left := len(queues) - len(p.Offsets); left > 0 {
 		s.warnf("%d queues are on brokers that do not know group %s", left, a.Group)

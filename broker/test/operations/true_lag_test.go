@@ -198,5 +198,12 @@ func TestChangesThatCannotReachALiteGroupAreRefused(t *testing.T) {
 		f.must("dlq resend", "group=g toTopic=true")
 		Elapse(time.Second)
 		require.EqualValues(f, 2, f.a.LagOf("g"))
+		f.a.Beat("push", Consumer(f, "g", 1, "P *", codec.RetryTopic("g")+" *")) // it reads the parent as an ordinary topic
+		f.a.Commit("g", "P", 0, 1)
+		Permitted(f, f.a.SendBack("g", LogOffset(f.T, f.a.MustSend("P", 0, codec.PropLiteTopic+"\x01a", "n")), -1, nil))
+		Elapse(time.Second)
+		f.must("dlq resend", "group=g")
+		f.must("group reset", "group=g topic=P to=earliest")
+		require.Zero(f, f.a.OffsetOfGroup("g", "P", 0))
 	})
 }
