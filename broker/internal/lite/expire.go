@@ -22,7 +22,9 @@ func (svc *Service) Tick(stop <-chan struct{}) {
 		svc.subscriptionsChecked = now
 		svc.expireSubscriptions()
 	}
-	if now-svc.topicsChecked >= c.LiteTtlCheckInterval {
+	if svc.topicsChecked == 0 || svc.o.Self.IsSlave() { // a new master does not know the subscribers yet
+		svc.topicsChecked = now
+	} else if now-svc.topicsChecked >= c.LiteTtlCheckInterval {
 		svc.topicsChecked = now
 		svc.expireTopics(stop)
 	}

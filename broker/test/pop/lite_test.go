@@ -170,6 +170,19 @@ func TestLiteTopicWaitsForAGroupThatHasNotBegunIt(t *testing.T) {
 	}
 }
 
+// Subscriptions are kept in memory, and clients repeat them every 30 s.
+func TestLiteTopicWaitsForItsSubscriberAfterARestart(t *testing.T) {
+	withLiteBroker(t, "minLiteTTl=0\n", func(t *testing.T, b liteBroker) {
+		Permitted(t, b.subscribe("one", body.LiteCompleteAdd, nil, "a"))
+		b.publish("a", "a1")
+		Elapse(65 * time.Second)
+		b.Instance = b.Restart()
+		Elapse(30 * time.Second)
+		Permitted(t, b.subscribe("one", body.LiteCompleteAdd, nil, "a"))
+		b.expect("one", "a1")
+	})
+}
+
 // Expiry stops after the batch that reaches the limit. The other lite topics keep their messages.
 func TestLiteExpiryStopsAtItsLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
