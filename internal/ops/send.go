@@ -89,10 +89,10 @@ func (s *Session) SendMessage(ctx context.Context, a *SendArgs) (*Plan, error) {
 // topicShare is a broker's part of a topic. Only that of a static topic has a mapping.
 type topicShare = body.TopicConfigAndQueueMapping
 
-// topicShares is TopicConfigs of the masters, with the mappings.
-func (s *Session) topicShares(ctx context.Context, topic string) ([]Answer[*topicShare], error) {
+// topicShares is TopicConfigs with the mappings.
+func (s *Session) topicShares(ctx context.Context, pick Selector, topic string) ([]Answer[*topicShare], error) {
 	h := &codec.TopicRequestHeader{TopicHeader: codec.TopicHeader{Logical: new(true)}, Topic: topic}
-	shares, err := Gather(ctx, s, s.Masters, func(b Broker) (*topicShare, error) {
+	shares, err := Gather(ctx, s, pick, func(b Broker) (*topicShare, error) {
 		share, err := Decode[*topicShare](s.Call(ctx, b, Request(codec.ReqGetTopicConfig, h)))
 		if insight.IsUnsupported(err) {
 			table, err := s.topicTable(ctx, b)
@@ -139,7 +139,7 @@ func logicalQueue(shares []Answer[*topicShare], topic string, wanted *int32) (Br
 }
 
 func (s *Session) writableQueue(ctx context.Context, topic string, wanted *int32) (Broker, int32, error) {
-	configs, err := s.topicShares(ctx, topic)
+	configs, err := s.topicShares(ctx, s.Masters, topic)
 	if err != nil {
 		return Broker{}, 0, err
 	}

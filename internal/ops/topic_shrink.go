@@ -77,10 +77,9 @@ func (sh *shrink) plan(ctx context.Context, p *Plan, action string, drain bool) 
 
 // checkMapping refuses at once what the broker would refuse after the drain. Other errors are left to the later requests.
 func (sh *shrink) checkMapping(ctx context.Context) error {
-	h := &codec.TopicRequestHeader{TopicHeader: codec.TopicHeader{Logical: new(true)}, Topic: sh.after.Topic}
-	share, err := Decode[topicShare](sh.s.Call(ctx, sh.broker, Request(codec.ReqGetTopicConfig, h)))
-	if err == nil {
-		if err := insight.CheckMapped(sh.after.ReadQueueNums, share.MappingDetail); err != nil {
+	shares, _ := sh.s.topicShares(ctx, Only(sh.broker), sh.after.Topic)
+	for _, share := range shares {
+		if err := insight.CheckMapped(sh.after.ReadQueueNums, share.Value.MappingDetail); err != nil {
 			return Invalidf("%w", err)
 		}
 	}
