@@ -31,29 +31,37 @@ func (svc *Service) moveRetries() {
 		return
 	}
 	for _, g := range svc.o.Groups.All() {
-		members, retry := svc.o.Consumers.Get(g.Name), codec.RetryTopic(g.Name)
-		move, topics := svc.engine.MoveRetries, []string(nil)
-		switch read := svc.o.Consumers.PoppedTopics(g.Name); { // lite pulls and those of the retry topic count too
-		case svc.readableQueues(retry) == 0:
-		case members != nil && members.Subscriptions()[retry] != nil:
+		retry := codec.RetryTopic(g.Name)
+		if svc.readableQueues(retry) == 0 {
+			continue
+		}
+		members := svc.o.Consumers.Get(g.Name)
+		if members != nil && members.Subscriptions()[retry] != nil {
 			for topic := range members.Subscriptions() {
 				if topic != retry && !svc.engine.PoppedLately(topic, g.Name) {
-					topics = append(topics, topic)
+					svc.repeatMove(svc.engine.MoveRetries, topic, g.Name)
 				}
 			}
-		case len(read) > 0 && !slices.Contains(read, retry) && (members == nil || !members.Broadcasting()):
+			continue
+		}
+		read := svc.o.Consumers.PoppedTopics(g.Name) // lite pulls and those of the retry topic count too
+		if len(read) > 0 && !slices.Contains(read, retry) && (members == nil || !members.Broadcasting()) {
 			if svc.withoutPush[g.Name] = before[g.Name] + 1; before[g.Name] >= absentRounds {
-				move, topics = svc.moveToPops, []string{retry}
+				svc.repeatMove(svc.moveToPops, retry, g.Name)
 			}
 		}
-		for _, topic := range topics {
-			for n, more := 0, true; more && n < maxMoves; n++ {
-				var err error
-				if more, err = move(topic, g.Name); err != nil {
-					svc.o.Log.Warn("retries not moved to the present consumers", "topic", topic, "group", g.Name, "error", err)
-					break
-				}
-			}
+	}
+}
+
+// repeatMove calls move while it reports more, up to maxMoves times.
+func (svc *Service) repeatMove(move func(topic, group string) (more bool, err error), topic, group string) {
+	for range maxMoves {
+		more, err := move(topic, group)
+		if err != nil {
+			svc.o.Log.Warn("retries not moved to the present consumers", "topic", topic, "group", group, "error", err)
+		}
+		if err != nil || !more {
+			return
 		}
 	}
 }
