@@ -2,6 +2,7 @@ package clients
 
 import (
 	"cmp"
+	"math"
 	"strconv"
 	"strings"
 
@@ -48,7 +49,7 @@ type Report struct {
 	// Unread has the queues from which it has got no message since it took them. It is true for those that it took at
 	// its start. It may have held and read the others before.
 	Unread map[int32]bool
-	// cachedFrom has the first offset of each queue whose messages wait in the client.
+	// cachedFrom has the first offset that waits in the client for each listed queue, or the highest if none does.
 	cachedFrom map[int32]codec.QueueOffset
 	// partial says that Stored and Unread had no room for all queues. Each may then be unread.
 	partial bool
@@ -99,7 +100,8 @@ func (svc *Service) readReport(info *body.ConsumerRunningInfo, asked Question, s
 			r.adjustClock(asked.millis - q.LastPullTimestamp)
 		}
 		if r.partial = shared || len(r.Stored) >= maxUnread; !r.partial {
-			if r.Stored[mq.QueueID] = codec.QueueOffset(q.CommitOffset); q.CachedMsgCount > 0 {
+			r.Stored[mq.QueueID], r.cachedFrom[mq.QueueID] = codec.QueueOffset(q.CommitOffset), math.MaxInt64
+			if q.CachedMsgCount > 0 {
 				r.cachedFrom[mq.QueueID] = codec.QueueOffset(q.CachedMsgMinOffset)
 			}
 			if blind || early || isUnread(q) {
@@ -167,12 +169,11 @@ func (r Report) LiteStart(id int32, heartbeatAt, firstPullAt int64) int64 {
 	return min(since, cmp.Or(heartbeatAt, since))
 }
 
-// HasPolled reports whether a client's last answer shows no waiting message before an offset. That of Java 4 never shows
-// one. An SDK that has not answered may still have some.
+// HasPolled reports whether a client's last answer shows that no message before an offset waits in it. Those of Java before
+// 5.1.1 show nothing.
 func HasPolled(c reactor.Conn, group, topic string, id int32, before codec.QueueOffset) bool {
-	r := Reported(c, group, topic)
-	from, cached := r.cachedFrom[id]
-	return (!cached || from >= before) && (r.cachedFrom != nil || !SessionOf(c).sdk.Load())
+	from, listed := Reported(c, group, topic).cachedFrom[id]
+	return listed && from >= before
 }
 
 // isUnread relies on the Java and Go clients, which set both times when they take a queue.

@@ -2,6 +2,7 @@ package consume
 
 import (
 	"net/netip"
+	"time"
 
 	"skylark/broker/internal/clients"
 	"skylark/broker/internal/refusal"
@@ -9,6 +10,7 @@ import (
 	"skylark/broker/pop"
 	"skylark/codec"
 	"skylark/internal/shared/queuestart"
+	"skylark/store"
 )
 
 // ErrOffsetReset means that a commit was ignored because an operator has reset the offset. Clients treat it as success.
@@ -81,7 +83,9 @@ func (svc *Service) undoesReset(c clients.Peer, h *codec.UpdateConsumerOffsetReq
 	}
 	q, at := queueOf(h), h.CommitOffset
 	undoes, ask := svc.o.Resets.Undoes(q, from, at, oneway)
-	if ask {
+	if ask && svc.o.Statics.Lookup([]byte(q.Topic)) != nil { // its answer would name logical queues and offsets
+		svc.o.Resets.NotePolled(q, from.Remote, false)
+	} else if ask {
 		svc.o.Clients.Ask(clients.Question{Conn: c.Conn, Group: q.Group, Topic: q.Topic, QueueID: q.QueueID}, func() {
 			svc.o.Resets.NotePolled(q, from.Remote, clients.HasPolled(c.Conn, q.Group, q.Topic, q.QueueID, at))
 		})
@@ -100,6 +104,29 @@ func (q *Pull) takeReset() (codec.QueueOffset, bool) {
 		return 0, false
 	}
 	return svc.o.Resets.Take(queue, q.sender(), &q.Header)
+}
+
+const (
+	// versionListsQueues is Java's 5.1.1. From then on, the running info of a lite pull consumer shows what it has not polled.
+	versionListsQueues = 435
+	// probeInterval is how often a pull looks whether the first message of a replay has been committed.
+	probeInterval = time.Second
+)
+
+// readReplay is read for a lite pull consumer that cannot tell what it has polled. See resets.Table.Probe.
+func (q *Pull) readReplay() pullOutcome {
+	svc, queue := q.svc, pop.GroupQueue{Topic: q.topic.Name, Group: q.group.Name, QueueID: q.Header.QueueID}
+	one, wait := svc.o.Resets.Probe(queue, q.Conn.RemoteAddr(), q.Header.QueueOffset)
+	if wait && q.postpone(func(w *heldPull) bool { svc.o.Clock.AfterFunc(probeInterval, w.Wake); return true }) {
+		return pullParked
+	} else if one {
+		q.Header.MaxMsgNums = 1
+	}
+	outcome := q.read()
+	if one && outcome == pullAnswered && q.res.Status == store.GetFound {
+		svc.o.Resets.NoteProbe(queue, q.res.NextOffset)
+	}
+	return outcome
 }
 
 // sender knows the client from its heartbeat, or from a former master, which names those that broadcast.

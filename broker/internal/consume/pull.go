@@ -35,6 +35,8 @@ type Origin struct {
 	Mirror bool
 	// MayBeSDK is clients.MayBeSDK for the request.
 	MayBeSDK bool
+	// Version is that of the client.
+	Version int
 	// Forwarded, Start and Stored come from a former master. See clients.Peer and clients.Member.
 	Forwarded uint64
 	Start     clients.Start
@@ -202,6 +204,9 @@ func (q *Pull) serve() pullOutcome {
 	}
 	if r := q.popRetries(); r != nil {
 		return q.readWithRetries(r)
+	}
+	if q.isLite() && q.MayBeSDK && (q.Version < versionListsQueues || q.static.queue != nil) && svc.owesResets(q.group.Name) {
+		return q.readReplay()
 	}
 	return q.read()
 }

@@ -42,7 +42,7 @@ func (p pullProcessor) serve(r *rpc.Request, args any) bool {
 	q.Responder, q.Span, q.Millis = pullWriter{r.Out()}, r.Turn().Span(), r.Millis()
 	q.Oneway, q.MayWait, q.Caller = r.Cmd.IsOneway(), !r.OnLoop(), p.guard.caller(r)
 	q.Forwarded, q.Mirror = peerOf(r).Forwarded, fromMirror(r)
-	q.MayBeSDK = clients.MayBeSDK(r.Cmd.Language, r.Cmd.Version, &q.Header)
+	q.MayBeSDK, q.Version = clients.MayBeSDK(r.Cmd.Language, r.Cmd.Version, &q.Header), r.Cmd.Version
 	if q.Start = (clients.Start{}); q.Forwarded != 0 {
 		q.Start.Since, _ = strconv.ParseInt(r.Cmd.Get(local.ExtForwardedSince), 10, 64) // any other text counts as none
 		q.Start.SinceIfNew, _ = strconv.ParseInt(r.Cmd.Get(local.ExtForwardedSinceIfNew), 10, 64)

@@ -10,9 +10,15 @@ import (
 	"skylark/internal/clock"
 )
 
-// pollMillis is how long a lite pull consumer is given to finish what it has polled, and to poll it if it cannot tell.
-// Its old commits look like the end of the replay, so a longer time would hold up real progress.
-const pollMillis = 30_000
+const (
+	// pollMillis is how long a lite pull consumer is given to finish what it has polled. Its old commits look like the end of
+	// the replay, so a longer time would hold up real progress.
+	pollMillis = 30_000
+	// probeMillis covers two rounds of a lite pull consumer's commits, and is shorter than the timeout of its pulls.
+	probeMillis = 15_000
+	// shareMillis is how often the replicas hear that a reset goes on.
+	shareMillis = 60_000
+)
 
 // span has the offsets that a group's consumers may have had at a reset, from the committed one to the fetched one.
 type span struct {
@@ -110,8 +116,41 @@ func (t *Table) NotePolled(q pop.GroupQueue, remote netip.AddrPort, polled bool)
 	}
 }
 
+// Probe says how to serve a lite pull consumer that cannot tell what it has polled. If it got a short replay at once, its next
+// commit would be its old one. So it gets one message, and the others wait a while for the commit of that one. The caller
+// reports the one message to NoteProbe.
+func (t *Table) Probe(q pop.GroupQueue, remote netip.AddrPort, from codec.QueueOffset) (one, wait bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	switch r := t.held(q); {
+	case r == nil || !r.Heard || r.ledLite != remote || r.At+1 >= r.Old.From:
+		return false, false
+	case r.probe == nil || from < r.probe.next:
+		return true, false
+	default:
+		return false, clock.Steady(t.clock)-r.probe.sent < probeMillis
+	}
+}
+
+// probe is the first message of a replay.
+type probe struct {
+	next codec.QueueOffset
+	sent int64 // steady ms
+}
+
+// NoteProbe records that the first message of a replay is being sent, and the offset after it.
+func (t *Table) NoteProbe(q pop.GroupQueue, next codec.QueueOffset) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if r := t.held(q); r != nil {
+		r.probe = &probe{next, clock.Steady(t.clock)}
+	}
+}
+
 // prolong keeps a reset whose replay is not finished from expiring, here and on the replicas. The caller holds mu.
 func (t *Table) prolong(q pop.GroupQueue, r *reset) {
-	r.since, r.polled = clock.Steady(t.clock), false
-	t.set(reader{GroupQueue: q}, r)
+	if r.since, r.polled = clock.Steady(t.clock), false; r.shared == 0 || r.since-r.shared >= shareMillis {
+		r.shared = r.since
+		t.set(reader{GroupQueue: q}, r)
+	}
 }

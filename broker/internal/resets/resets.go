@@ -79,6 +79,8 @@ type reset struct {
 	ledFrom   codec.QueueOffset // the highest offset of a pull that was sent At
 	ledLite   netip.AddrPort    // the connection of the lite pull consumer that was moved
 	polled    bool              // see NotePolled
+	probe     *probe            // see Probe
+	shared    int64             // steady ms, of the last prolong that the replicas heard of
 }
 
 func (r *reset) encode() (data []byte) {

@@ -192,8 +192,12 @@ func TestResetOutlastsTheOldCommitsOfALitePullConsumer(t *testing.T) {
 	})
 	f("progress on a slave", 90, 0, func(t *testing.T, b *Instance, c *Peer) { require.Equal(t, 70, autoCommit(b, c, 70)) })
 	f("all is fetched again", 90, 80, func(t *testing.T, b *Instance, c *Peer) {
-		Elapse(30 * time.Second)
-		require.Equal(t, 90, autoCommit(b, c, 90))
+		for range 30 {
+			Elapse(30 * time.Second)
+			c.Beat("a", Consumer(t, "g", 1, "T *"))
+			require.Equal(t, 80, autoCommit(b, c, 90), "nothing shows that it has polled")
+		}
+		require.Equal(t, 91, autoCommit(b, c, 91))
 	})
 	f("another member", 90, 80, func(t *testing.T, b *Instance, _ *Peer) {
 		other := b.Dial()
@@ -298,6 +302,59 @@ func TestResetWaitsUntilALitePullConsumerHasPolledTheReplay(t *testing.T) {
 	f("restart", true, func(b *Instance, _ *Peer, dial func(*Instance) *Peer) (*Instance, *Peer) {
 		b = b.Restart()
 		return b, dial(b)
+	})
+}
+
+// Such a consumer's answers list no queues, so only a commit that moves can show that it polls.
+func TestResetWaitsUntilAnOldLitePullConsumerCommitsInTheReplay(t *testing.T) {
+	hb := Heartbeat("a", Consumer(t, "g", 1, "T *"))
+	hb.ProducerDataSet = []*body.ProducerData{{GroupName: codec.InnerProducerGroup}}
+	f := func(name string, then func(t *testing.T, b *Instance, c *Peer, rest <-chan *codec.Command)) {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				b := VirtualBroker(t, "")
+				b.SendN("T", 0, 5)
+				c := b.Dial()
+				c.Serve = func(req *codec.Command) *codec.Command {
+					resp, err := codec.NewResponse(req, codec.RespSuccess, ""), error(nil)
+					resp.Body, err = body.Encode(&body.ConsumerRunningInfo{SubscriptionSet: hb.ConsumerDataSet[0].SubscriptionDataSet})
+					assert.NoError(t, err)
+					return resp
+				}
+				poll := func(at codec.QueueOffset) *codec.Command {
+					req := PullWith("g", "T", 0, at, func(h *codec.PullMessageHeader) {
+						h.SysFlag, h.SuspendTimeoutMillis = h.SysFlag|codec.PullFlagLitePull|codec.PullFlagSuspend, 20_000
+					})
+					req.Language, req.Version = codec.LanguageJava, codec.Version498
+					return req
+				}
+				Permitted(t, c.TryBeat(hb))
+				require.Equal(t, 5, autoCommit(b, c, 5))
+				rewind(b)
+				require.Equal(t, codec.RespPullOffsetMoved, c.Do(poll(5)).Code)
+				require.Equal(t, AllFive[:1], Bodies(t, c.Do(poll(0))))
+				require.Equal(t, AllFive[:1], Bodies(t, c.Do(poll(0))), "the response was lost")
+				rest := c.Begin(poll(1))
+				Elapse(5 * time.Second)
+				require.Zero(t, autoCommit(b, c, 5))
+				require.Empty(t, rest)
+				then(t, b, c, rest)
+			})
+		})
+	}
+	f("it polls", func(t *testing.T, b *Instance, c *Peer, rest <-chan *codec.Command) {
+		require.Equal(t, 1, autoCommit(b, c, 1))
+		require.Equal(t, AllFive[1:], Bodies(t, AwaitFor(t, rest, 2*time.Second)))
+		require.Equal(t, 5, autoCommit(b, c, 5))
+	})
+	f("it does not poll", func(t *testing.T, b *Instance, c *Peer, rest <-chan *codec.Command) {
+		require.Equal(t, AllFive[1:], Bodies(t, AwaitFor(t, rest, 15*time.Second)))
+		for range 200 {
+			Elapse(5 * time.Second)
+			Permitted(t, c.TryBeat(hb))
+			require.Zero(t, autoCommit(b, c, 5))
+		}
+		require.Zero(t, b.Kill().Committed("g", "T"))
 	})
 }
 
