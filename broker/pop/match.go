@@ -12,7 +12,7 @@ func (s *Service) Matches(req *Request, limit int) bool {
 		return true
 	}
 	for k := range s.queuesOf(req) {
-		if s.queueMatches(req, k, limit) {
+		if !req.withholds(k) && s.queueMatches(req, k, limit) {
 			return true
 		}
 	}

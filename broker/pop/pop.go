@@ -7,6 +7,7 @@ import (
 	"iter"
 	"math"
 	"math/rand/v2"
+	"slices"
 	"strings"
 
 	"skylark/codec"
@@ -37,6 +38,12 @@ type Request struct {
 	OnePerKey bool
 	// MaxNew, if not 0, lowers MaxMsgs unless the request repeats an orderly attempt.
 	MaxNew int
+	// Withheld lists queues of Topic that are left out. Its retries are not.
+	Withheld []int32
+}
+
+func (req *Request) withholds(k queueKey) bool {
+	return k.topic == req.Topic && slices.Contains(req.Withheld, k.queueID)
 }
 
 // Response is what was popped.
@@ -227,8 +234,11 @@ func (s *Service) popTopic(resp *Response, set *Settings, topic string, r int) {
 
 // popQueue takes from one queue what the answer has room for.
 func (s *Service) popQueue(resp *Response, set *Settings, topic string, queueID int32) {
-	req := resp.req
-	q := s.lockQueue(queueKey{topic, req.Group, queueID})
+	req, key := resp.req, queueKey{topic, resp.req.Group, queueID}
+	if req.withholds(key) {
+		return
+	}
+	q := s.lockQueue(key)
 	defer q.mu.Unlock()
 	s.advance(q)
 	at := s.position(q, req, set)

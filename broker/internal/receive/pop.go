@@ -5,6 +5,7 @@ import (
 	"context"
 	"math/rand/v2"
 	"net/netip"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -246,9 +247,8 @@ func (q *poll) serve(last bool, grant *rate.Grant) {
 	}
 	ends := svc.engine.Ends(q.req.Topic, q.req.Group, q.req.QueueID)
 	body := popBodies.Get().(*[]byte)
-	q.req.Buf = *body
-	withheld := svc.withheld(&q.req)
-	resp, err := svc.popWithout(&q.req, withheld)
+	q.req.Buf, q.req.Withheld = *body, svc.withheld(&q.req)
+	resp, err := svc.engine.Pop(&q.req)
 	q.req.Buf = nil
 	taken := 0
 	if err == nil {
@@ -275,7 +275,7 @@ func (q *poll) serve(last bool, grant *rate.Grant) {
 	case last, began >= q.deadline:
 		q.reply(codec.RespPollingTimeout, store.GetNoMessageInQueue, resp)
 	default:
-		q.park(resp, ends, withheld)
+		q.park(resp, ends)
 	}
 }
 
@@ -283,8 +283,8 @@ func (q *poll) serve(last bool, grant *rate.Grant) {
 func (q *poll) wakeNext() { q.svc.engine.Polling().Notify(q.req.Topic, q.req.Group, q.req.QueueID) }
 
 // park parks the poll. ends is the state of its queues before they were read.
-func (q *poll) park(resp *pop.Response, ends int64, withheld []int32) {
-	svc := q.svc
+func (q *poll) park(resp *pop.Response, ends int64) {
+	svc, withheld := q.svc, q.req.Withheld
 	w := &pop.Waiter{Topic: q.req.Topic, Group: q.req.Group, QueueID: q.req.QueueID,
 		Deadline: q.deadline - clock.Steady(svc.o.Clock) + svc.o.Clock.Millis(), Conn: q.conn.ID(), Fire: q.fire,
 		Owner: q.caller}
@@ -298,8 +298,8 @@ func (q *poll) park(resp *pop.Response, ends int64, withheld []int32) {
 	}
 	svc.o.Clients.ForgetIfClosed(q.conn)
 	switch {
-	case q.isCanceled(), q.lite.HasReady(), withheld == nil && svc.engine.FreedSince(resp),
-		withheld != nil && len(svc.withheld(&q.req)) < len(withheld):
+	case q.isCanceled(), q.lite.HasReady(), svc.engine.FreedSince(resp),
+		withheld != nil && !slices.Equal(svc.withheld(&q.req), withheld):
 		svc.engine.Polling().Fire(w)
 	case resp.More:
 		q.wakeNext()

@@ -3,7 +3,6 @@ package receive
 import (
 	"cmp"
 	"net/netip"
-	"slices"
 
 	"skylark/broker/conn"
 	"skylark/broker/internal/consume"
@@ -52,9 +51,9 @@ func (svc *Service) Watch(h *codec.NotificationRequestHeader, c reactor.Conn, ca
 		}
 	}
 	has := func() bool {
-		return slices.ContainsFunc(svc.split(req, svc.withheld(req)), func(part *pop.Request) bool {
-			return svc.engine.Matches(part, cfg.MaxMessageFilterNumForNotification)
-		})
+		now := *req // a wake-up may overlap the first look
+		now.Withheld = svc.withheld(req)
+		return svc.engine.Matches(&now, cfg.MaxMessageFilterNumForNotification)
 	}
 	deadline := popDeadline(min(cmp.Or(h.BornTime, now), now), h.PollTime)
 	if got := has(); got || h.PollTime <= 0 || now >= deadline {

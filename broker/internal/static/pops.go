@@ -2,6 +2,7 @@ package static
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"skylark/broker/internal/stale"
@@ -38,8 +39,8 @@ func (svc *Service) HasRetired(topic string) bool {
 	return m != nil && len(m.Retired) > 0
 }
 
-// Withheld returns the physical queues of a topic that a group may not pop yet. It does not wait for other brokers, and
-// calls changed when it is worth asking again.
+// Withheld returns the physical queues of a topic that a group may not pop yet, in ascending order. It does not wait for
+// other brokers, and calls changed when it is worth asking again.
 func (svc *Service) Withheld(topic string, p Popper, changed func()) (ids []int32) {
 	d := svc.o.Statics.Get(topic)
 	if d == nil {
@@ -55,6 +56,7 @@ func (svc *Service) Withheld(topic string, p Popper, changed func()) (ids []int3
 			}
 		}
 	}
+	slices.Sort(ids)
 	return ids
 }
 
