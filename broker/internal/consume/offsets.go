@@ -52,7 +52,7 @@ func (svc *Service) CommitOffset(h *codec.UpdateConsumerOffsetRequestHeader, rem
 		return refusal.Newf(codec.RespInvalidParameter, "queueId %d is illegal, topic %s has %d queues",
 			h.QueueID, h.Topic, n)
 	}
-	if svc.o.Config.Broker().UseServerSideResetOffset && svc.o.Offsets.HasReset(h.Topic, h.ConsumerGroup, h.QueueID) {
+	if svc.o.Offsets.HasReset(h.Topic, h.ConsumerGroup, h.QueueID) && svc.o.StaticQueues.ResetsInBroker(h.Topic) {
 		return ErrOffsetReset
 	}
 	return svc.o.Offsets.Commit(remote, h.ConsumerGroup, h.Topic, h.QueueID, h.CommitOffset)
@@ -74,7 +74,7 @@ func anyone() resets.Client { return resets.Client{} }
 
 // undoesReset reports whether a commit comes from a consumer that may not have followed a reset.
 func (svc *Service) undoesReset(c clients.Peer, h *codec.UpdateConsumerOffsetRequestHeader, oneway bool) bool {
-	if !svc.owesResets(h.ConsumerGroup) || !svc.o.Config.Broker().UseServerSideResetOffset {
+	if !svc.owesResets(h.ConsumerGroup) || !svc.o.StaticQueues.ResetsInBroker(h.Topic) {
 		return false
 	}
 	from := resets.Client{Remote: c.RemoteAddr(), Tool: svc.isTool(c, h.ConsumerGroup, oneway)}

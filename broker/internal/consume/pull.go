@@ -166,6 +166,8 @@ func (q *Pull) serve() pullOutcome {
 	if q.static.queue != nil {
 		if outcome, done := q.beginStatic(); done {
 			return outcome
+		} else if q.leadBack() {
+			return pullAnswered
 		}
 	}
 	switch {
@@ -190,10 +192,8 @@ func (q *Pull) serve() pullOutcome {
 	if outcome, done := q.awaitEntry(); done {
 		return outcome
 	}
-	if at, reset := q.takeReset(); reset && q.static.index > 0 && at == q.static.segment().Physical(0) && at < h.QueueOffset {
-		return q.resetAcrossMove()
-	} else if reset {
-		return q.moveTo(at, store.GetOffsetReset)
+	if at, reset := q.takeReset(); reset {
+		return q.moveTo(max(at, 0), store.GetOffsetReset) // see leadBack: the queue may have moved on since
 	}
 	// An orderly consumer of Java 4 pulls at -1 if its offset query has failed. Moved to the queue's first offset, it would
 	// commit that and consume everything again.

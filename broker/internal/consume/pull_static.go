@@ -2,12 +2,14 @@ package consume
 
 import (
 	"bytes"
-	"time"
 
+	"skylark/broker/internal/clients"
 	"skylark/broker/internal/refusal"
 	"skylark/broker/internal/static"
+	"skylark/broker/pop"
 	"skylark/broker/statictopic"
 	"skylark/codec"
+	"skylark/store"
 	"skylark/zerocopy"
 )
 
@@ -102,26 +104,46 @@ func (q *Pull) forward() pullOutcome {
 	})
 }
 
-// resetSpread is the time that a tool gets to reset a group on all brokers.
-const resetSpread = time.Second
+// inHead returns a logical offset as one of the physical queue that takes new messages. Earlier ones lie before its first.
+func inHead(queue *statictopic.Queue, logical codec.QueueOffset) codec.QueueOffset {
+	return queue.Head.Physical(0) + logical - queue.Head.Start()
+}
 
-// resetAcrossMove answers a pull that a reset has taken back to the start of its segment. The segments before it may have
-// been reset too, and most clients go on where they are told, without a query.
-func (q *Pull) resetAcrossMove() pullOutcome {
-	if q.Oneway {
-		return pullAnswered
+// leadBack answers a pull, in whichever segment, if a reset has taken its group back to before the queue's last move.
+func (q *Pull) leadBack() (answered bool) {
+	svc, queue := q.svc, q.static.queue
+	head := pop.GroupQueue{Topic: queue.Topic, Group: q.group.Name, QueueID: queue.Head.QueueID}
+	if !svc.owesResets(head.Group) || !svc.o.Resets.LeadsBack(head, q.sender()) {
+		return false
 	}
-	svc, queue, start, end := q.svc, q.static.queue, q.static.segment().Start(), q.asked.offset
-	h := codec.QueryConsumerOffsetRequestHeader{ConsumerGroup: q.group.Name, Topic: queue.Topic}
-	answer := q.answerWith(func(res *Result) {
-		at, err := svc.o.StaticQueues.ConsumerOffset(queue, h, svc.QueryOffset)
-		if err != nil {
-			at = start
-		}
-		res.Code, res.Header = codec.RespPullOffsetMoved, codec.PullResponse{NextBeginOffset: min(at, start), MaxOffset: end}
+	h := codec.PullMessageHeader{SysFlag: q.Header.SysFlag, QueueOffset: inHead(queue, q.asked.offset),
+		CommitOffset: inHead(queue, q.static.segment().Logical(q.Header.CommitOffset))}
+	at, told := svc.o.Resets.Take(head, q.sender(), &h)
+	if !told || at >= queue.Head.Physical(0) {
+		return false
+	}
+	code := codec.RespPullOffsetMoved
+	if at == h.QueueOffset { // it has started there
+		code = codec.RespPullRetryImmediately
+	}
+	q.result.Header = codec.PullResponse{NextBeginOffset: q.asked.offset + at - h.QueueOffset,
+		MaxOffset: queue.Head.Logical(svc.o.Store.MaxOffset(head.Topic, head.QueueID))}
+	q.respond(code, store.GetOffsetReset.String(), nil)
+	return true
+}
+
+// CommitLogical is Commit for a queue of a static topic. It may wait for other brokers.
+func (svc *Service) CommitLogical(c clients.Peer, queue *statictopic.Queue, h codec.UpdateConsumerOffsetRequestHeader,
+	oneway bool) error {
+	head := h
+	head.QueueID, head.CommitOffset = queue.Head.QueueID, inHead(queue, h.CommitOffset)
+	if h.CommitOffset < queue.Head.Start() && svc.o.Resets.LeadsBack(queueOf(&head), anyone()) &&
+		svc.undoesReset(c, &head, oneway) {
+		return ErrOffsetReset
+	}
+	return svc.o.StaticQueues.Commit(queue, h, func(h *codec.UpdateConsumerOffsetRequestHeader) error {
+		return svc.Commit(c, h, oneway)
 	})
-	svc.o.Clock.AfterFunc(resetSpread, func() { _ = answer() }) // the reset is still owed if the client has to ask again
-	return pullParked
 }
 
 // answerLater runs fill where it may wait for other brokers. The result is an error unless fill sets a code.
@@ -129,23 +151,16 @@ func (q *Pull) answerLater(fill func(*Result)) pullOutcome {
 	if q.Oneway {
 		return pullAnswered
 	}
-	if err := q.answerWith(fill)(); err != nil {
+	origin := q.Origin
+	if err := q.svc.o.StaticQueues.Go(func() {
+		res := Result{Conn: origin.Conn, Tag: origin.Tag, Code: codec.RespSystemError}
+		fill(&res)
+		w := origin.NewWriter()
+		_ = w.Respond(&res) // only mapped files can fail
+		w.Flush(origin.Conn)
+	}); err != nil {
 		q.refuseWith(err)
 		return pullAnswered
 	}
 	return pullParked
-}
-
-// answerWith returns the function that starts fill. It does not use q.
-func (q *Pull) answerWith(fill func(*Result)) func() error {
-	svc, origin := q.svc, q.Origin
-	return func() error {
-		return svc.o.StaticQueues.Go(func() {
-			res := Result{Conn: origin.Conn, Tag: origin.Tag, Code: codec.RespSystemError}
-			fill(&res)
-			w := origin.NewWriter()
-			_ = w.Respond(&res) // only mapped files can fail
-			w.Flush(origin.Conn)
-		})
-	}
 }

@@ -32,8 +32,8 @@ func (svc *Service) ResetOffsets(h *codec.ResetOffsetRequestHeader) (*Reset, err
 		return nil, refusal.Newf(codec.RespSubscriptionGroupNotExist, "Group %s does not exist", h.Group)
 	}
 	svc.o.ForgetSendBacks(h.Group)
-	move := svc.resetInClients
-	if svc.o.Config.Broker().UseServerSideResetOffset {
+	before, move := svc.o.Offsets.Offsets(h.Group, t.Name), svc.resetInClients
+	if svc.o.StaticQueues.ResetsInBroker(t.Name) {
 		move = svc.resetInBroker
 	}
 	reset, err := move(h, t)
@@ -43,7 +43,7 @@ func (svc *Service) ResetOffsets(h *codec.ResetOffsetRequestHeader) (*Reset, err
 	for q, at := range reset.Offsets {
 		svc.o.PassedOver.Reset(pop.GroupQueue{Topic: q.Topic, Group: h.Group, QueueID: q.QueueID}, at)
 	}
-	return reset, nil
+	return reset, svc.o.StaticQueues.PassOnReset(h, before, reset.Offsets)
 }
 
 // resetInBroker moves the group's offsets here, whether it is online or not. isForce has no meaning, as in Java.
@@ -66,7 +66,7 @@ func (svc *Service) resetInBroker(h *codec.ResetOffsetRequestHeader, t *topic.To
 	}
 	for q, at := range table {
 		queue := pop.GroupQueue{Topic: q.Topic, Group: h.Group, QueueID: q.QueueID}
-		if err := svc.o.Resets.Assign(queue, at, members); err != nil {
+		if err := svc.o.Resets.Assign(queue, at, svc.o.StaticQueues.Behind(queue, at), members); err != nil {
 			return nil, err
 		}
 		if svc.o.Offsets.LastPull(h.Group, q.Topic, q.QueueID).Next > at { // those messages are no longer in flight

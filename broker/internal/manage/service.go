@@ -21,6 +21,7 @@ import (
 	"skylark/broker/internal/resets"
 	"skylark/broker/internal/retries"
 	"skylark/broker/internal/roster"
+	"skylark/broker/internal/static"
 	"skylark/broker/lock"
 	"skylark/broker/offset"
 	"skylark/broker/pop"
@@ -45,21 +46,19 @@ type Options struct {
 	Durable      *durable.Waiter
 	Store        *store.MessageStore
 	Stats        *stats.Manager
-	StaticQueues interface {
-		Seal(topic string) (err error)
-	}
-	Topics    *topic.Manager
-	Horizons  *horizon.Service
-	Statics   *statictopic.Manager
-	Groups    *group.Manager
-	Offsets   *offset.Manager
-	Roster    *roster.Table
-	Filters   *consumerfilter.Manager
-	Locks     *lock.RebalanceLockManager
-	Consumers *conn.ConsumerManager
-	Hold      *hold.PullRequestHoldService
-	Pop       *pop.Service
-	Delivery  interface {
+	StaticQueues *static.Service
+	Topics       *topic.Manager
+	Horizons     *horizon.Service
+	Statics      *statictopic.Manager
+	Groups       *group.Manager
+	Offsets      *offset.Manager
+	Roster       *roster.Table
+	Filters      *consumerfilter.Manager
+	Locks        *lock.RebalanceLockManager
+	Consumers    *conn.ConsumerManager
+	Hold         *hold.PullRequestHoldService
+	Pop          *pop.Service
+	Delivery     interface {
 		Engines() *delivery.Engines
 		BeginDeletion(topic string) (end func())
 		RuntimeInfo(into map[string]string)

@@ -13,6 +13,7 @@ import (
 	"skylark/broker/internal/receive"
 	"skylark/broker/internal/resets"
 	"skylark/broker/internal/servicetest"
+	"skylark/broker/internal/static"
 	"skylark/broker/pop"
 	"skylark/broker/topic"
 	"skylark/codec"
@@ -43,7 +44,9 @@ func newService(t *testing.T, e *servicetest.Env) (*Service, *peers) {
 	require.NoError(t, err)
 	require.NoError(t, horizons.Attach(e.Store))
 	newQueues := newqueues.New(newqueues.Options{Clock: e.Clock, Roster: e.Roster, Stale: e.Stale})
-	return New(Options{Roster: e.Roster, NewQueues: newQueues,
+	staticQueues := static.New(static.Options{Config: e.Config, Statics: e.Statics})
+	t.Cleanup(staticQueues.Close)
+	return New(Options{Roster: e.Roster, NewQueues: newQueues, StaticQueues: staticQueues,
 		Config: e.Config, FS: e.FS, Clock: e.Clock, Log: e.Log, Self: e.Self, Durable: e.Durable,
 		ForgetSendBacks: func(string) {},
 		Store:           e.Store, Stats: e.Stats, Topics: e.Topics, Statics: e.Statics, Groups: e.Groups, Offsets: e.Offsets,

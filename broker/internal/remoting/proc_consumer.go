@@ -51,13 +51,12 @@ func (p *consumerProcessor) commit(r *rpc.Request, h *codec.UpdateConsumerOffset
 	oneway := sentOneway(r) || r.Cmd.Language == codec.LanguageGo && r.Cmd.Version < codec.Version500
 	c := peerOf(r)
 	c.Slave = r.Cmd.Get(tablesync.ExtFromSlave) != ""
-	commit := func(h *codec.UpdateConsumerOffsetRequestHeader) error { return p.consume.Commit(c, h, oneway) }
 	if resp, ok := p.static.serve(r, &h.TopicHeader, h.Topic, h.QueueID, func(q *statictopic.Queue) response {
-		return result(p.static.Commit(q, *h, commit))
+		return result(p.consume.CommitLogical(c, q, *h, oneway))
 	}); ok {
 		return resp
 	}
-	return result(commit(h))
+	return result(p.consume.Commit(c, h, oneway))
 }
 
 func (p *consumerProcessor) offset(r *rpc.Request, h *codec.QueryConsumerOffsetRequestHeader) response {

@@ -91,9 +91,9 @@ func (t *Table) Undoes(q pop.GroupQueue, c Client, at codec.QueueOffset, oneway 
 		return false, false
 	case !r.Heard: // the push consumers of Java 4 and Go follow an answer only after 10 s
 		return r.tells == 0 || r.tells < maxTells && !c.Tool, false
-	case !oneway && c.Remote != r.ledLite, at == r.At, at < r.Old.From, at > r.Old.To:
+	case !oneway && c.Remote != r.ledLite, at == r.target(), at < r.Old.From, at > r.Old.To:
 		return false, false
-	case at < r.At, at > fetched:
+	case at < r.target(), at > fetched:
 		if c.Remote == r.ledLite && at > fetched {
 			t.prolong(q, r)
 		}
@@ -116,7 +116,7 @@ func (t *Table) NotePolled(q pop.GroupQueue, remote netip.AddrPort, polled bool)
 	}
 }
 
-// Probe says how to serve a lite pull consumer that cannot tell what it has polled. If it got a short replay at once, its next
+// Probe says how to serve a lite pull consumer that cannot tell what it has polled. After a whole short replay, its next
 // commit would be its old one. So it gets one message, and the others wait a while for the commit of that one. The caller
 // reports the one message to NoteProbe.
 func (t *Table) Probe(q pop.GroupQueue, remote netip.AddrPort, from codec.QueueOffset) (one, wait bool) {

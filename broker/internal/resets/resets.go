@@ -63,6 +63,9 @@ type Client struct {
 // reset counts until it expires, and only while the group's offset is At. Its exported fields never change.
 type reset struct {
 	At codec.QueueOffset `json:"offset"`
+	// Back is how far before At the consumers go on, in the earlier segments of a static topic's queue. The offsets of those
+	// segments continue the queue's own below its first.
+	Back codec.QueueOffset `json:"back,omitempty"`
 	// Millis tells a repeated reset from the first.
 	Millis int64 `json:"millis"`
 	// Heard keeps a broadcasting member from counting as a latecomer. For a clustering group, only Undoes is left to do.
@@ -81,6 +84,14 @@ type reset struct {
 	polled    bool              // see NotePolled
 	probe     *probe            // see Probe
 	shared    int64             // steady ms, of the last prolong that the replicas heard of
+}
+
+// target is where the consumers go on.
+func (r *reset) target() codec.QueueOffset { return r.At - r.Back }
+
+// renewed returns an entry for the same reset that begins now.
+func (t *Table) renewed(r *reset, heard bool) *reset {
+	return &reset{At: r.At, Back: r.Back, Millis: r.Millis, Heard: heard, since: clock.Steady(t.clock)}
 }
 
 func (r *reset) encode() (data []byte) {
@@ -123,8 +134,8 @@ func (t *Table) CheckRoom(queues int, members *conn.Consumers) error {
 	return nil
 }
 
-// Assign moves a group's offset. members is nil if the group is offline.
-func (t *Table) Assign(q pop.GroupQueue, at codec.QueueOffset, members *conn.Consumers) error {
+// Assign moves a group's offset, and its consumers back further by some offsets. members is nil if the group is offline.
+func (t *Table) Assign(q pop.GroupQueue, at, back codec.QueueOffset, members *conn.Consumers) error {
 	ids, broadcasts := []string{""}, members != nil && members.Broadcasting()
 	if broadcasts {
 		ids = append(slices.Clone(members.IDs()), latecomers)
@@ -137,6 +148,11 @@ func (t *Table) Assign(q pop.GroupQueue, at codec.QueueOffset, members *conn.Con
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	old := t.oldOffsets(q)
+	if back > 0 && old.From <= at { // the consumer may be anywhere in the earlier segments; its next pull shows where
+		if old.From = min(old.From, at-back); old.To <= at {
+			old.To = old.From
+		}
+	}
 	if err := t.offsets.AssignReset(q.Topic, q.Group, q.QueueID, at); err != nil {
 		return err
 	}
@@ -144,7 +160,7 @@ func (t *Table) Assign(q pop.GroupQueue, at codec.QueueOffset, members *conn.Con
 		t.offsets.TakeReset(q.Topic, q.Group, q.QueueID)
 		t.set(reader{GroupQueue: q}, nil)
 	}
-	r := reset{At: at, Millis: t.clock.Millis(), since: clock.Steady(t.clock)}
+	r := reset{At: at, Back: back, ledFrom: at - back, Millis: t.clock.Millis(), since: clock.Steady(t.clock)}
 	if !broadcasts {
 		r.Old = old
 	}
@@ -209,7 +225,7 @@ func (t *Table) enroll(who reader, from codec.QueueOffset) {
 		len(t.pending) >= maxPending {
 		return
 	}
-	t.set(who, &reset{At: r.At, Millis: r.Millis, Heard: from <= r.At, since: clock.Steady(t.clock)})
+	t.set(who, t.renewed(r, from <= r.target()))
 	t.set(reader{GroupQueue: who.GroupQueue}, nil)
 }
 
@@ -219,6 +235,16 @@ func (t *Table) Concerns(group string) (ok bool) {
 		_, ok = t.groups.Load(group)
 	}
 	return ok
+}
+
+// LeadsBack reports whether a reset of a queue concerns a client in its earlier segments too.
+func (t *Table) LeadsBack(q pop.GroupQueue, c Client) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return slices.ContainsFunc([]string{"", c.ID, latecomers}, func(id string) bool {
+		r := t.pending[reader{q, id}]
+		return r != nil && r.Back > 0
+	})
 }
 
 // Has reports whether a client has yet to be told of a reset.
@@ -249,27 +275,28 @@ func (t *Table) Take(q pop.GroupQueue, c Client, h *codec.PullMessageHeader) (co
 		}
 		return at, marked
 	}
-	there := h.QueueOffset == r.At && (h.SysFlag&codec.PullFlagCommitOffset == 0 || h.CommitOffset == r.At)
+	to := r.target()
+	there := h.QueueOffset == to && (h.SysFlag&codec.PullFlagCommitOffset == 0 || h.CommitOffset == to)
 	old := span{r.Old.From, max(r.Old.To, r.ledFrom)}
 	switch {
 	case marked || !there && r.tellsAgain(c):
 		r.told, r.anonymous, r.tells = c.Remote, c.ID == "", r.tells+1
-		if h.QueueOffset != r.At {
+		if h.QueueOffset != to {
 			if r.ledFrom = max(r.ledFrom, h.QueueOffset); c.Lite {
 				r.ledLite = c.Remote
 			}
 		}
-		return r.At, true
-	case who.clientID == "" && there && old != span{r.At, r.At}:
-		heard := &reset{At: r.At, Millis: r.Millis, Heard: true, Old: old, ledLite: r.ledLite, since: clock.Steady(t.clock)}
-		if r.ledLite == c.Remote {
+		return to, true
+	case who.clientID == "" && there && old != span{to, to}:
+		heard := t.renewed(r, true)
+		if heard.Old, heard.ledLite, heard.ledFrom = old, r.ledLite, to; r.ledLite == c.Remote {
 			heard.Lite = new(c.ID)
 		}
 		t.set(who, heard)
 	case who.clientID == "":
 		t.set(who, nil)
 	default:
-		t.set(who, &reset{At: r.At, Millis: r.Millis, Heard: true, since: clock.Steady(t.clock)})
+		t.set(who, t.renewed(r, true))
 	}
 	return 0, false
 }

@@ -65,6 +65,7 @@ func (t *Table) Apply(changes tablelog.Entries) error {
 		if err == nil && value != nil {
 			r = &reset{since: clock.Steady(t.clock), inherited: true}
 			err = json.Unmarshal(value, r)
+			r.ledFrom = r.target()
 		}
 		if err != nil {
 			return fmt.Errorf("resets: the entry %s: %w", key, err)

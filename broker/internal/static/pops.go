@@ -95,10 +95,7 @@ func (svc *Service) isOpen(topic string, items []body.LogicQueueMappingItem, i i
 // mayPop asks about the segments before the local one at i. A group without an offset in that one is owed what arrives while
 // it waits, which it has done since a time in ms.
 func (svc *Service) mayPop(topic string, items []body.LogicQueueMappingItem, i int, p Popper, since int64) bool {
-	q := &statictopic.Queue{Topic: topic}
-	for j := range i + 1 {
-		q.Segments = append(q.Segments, (*statictopic.Segment)(&items[j]))
-	}
+	q := queueOf(topic, items[:i+1])
 	_, behind, err := svc.unfinished(q, i, p.Group, !p.FromMax)
 	if i < len(items)-1 { // a former leader's list may name a broker that has been retired
 		err = nil

@@ -22,6 +22,15 @@ func (svc *Service) segment(q *statictopic.Queue, i int) segment {
 	return segment{q.Segments[i], svc, q.Topic, svc.IsLocal(q.Segments[i])}
 }
 
+// queueOf makes a queue of a mapping's list, whichever broker leads it.
+func queueOf(topic string, items []body.LogicQueueMappingItem) *statictopic.Queue {
+	q := &statictopic.Queue{Topic: topic}
+	for i := range items {
+		q.Segments = append(q.Segments, (*statictopic.Segment)(&items[i]))
+	}
+	return q
+}
+
 var physical = codec.TopicHeader{Logical: new(false)}
 
 func (s segment) query(code int, header, into any) error {

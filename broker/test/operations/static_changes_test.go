@@ -102,8 +102,6 @@ func TestResetDoesNotStrikeAgainAtAMove(t *testing.T) {
 	answer, h := c.B.Pull("T", 1, 1)
 	require.Equal(t, []any{codec.RespPullOffsetMoved, codec.QueueOffset(0)}, []any{answer.Code, h.NextBeginOffset})
 	c.B.Pull("T", 1, 0)
-	answer, h = c.B.Pull("T", 1, 100)
-	require.Equal(t, []any{codec.RespPullRetryImmediately, codec.QueueOffset(100)}, []any{answer.Code, h.NextBeginOffset})
 	answer, _ = c.B.Pull("T", 1, 100)
 	require.Equal(t, []string{"d"}, Bodies(t, answer))
 }
@@ -281,27 +279,6 @@ func TestGRPCConsumersCrossAMove(t *testing.T) {
 		}
 	}
 	require.Equal(t, []string{"b", "c", "d"}, got)
-}
-
-func TestResetLeadsARunningConsumerBackAcrossAMove(t *testing.T) {
-	for _, model := range []body.MessageModel{body.Clustering, body.Broadcasting} {
-		afterAMove(t, func(f *fleet, c *StaticCluster) {
-			p, cd := c.B.Dial(), Consumer(f.T, "g", 1, "T *")
-			cd.ConsumeType, cd.MessageModel = body.ConsumeActively, model
-			p.Beat("c", cd)
-			got, at := p.PullOn(1, 1)
-			require.Equal(f, []string{"b", "c", "d"}, got)
-			reset := func(b *Instance) {
-				b.MustCall(codec.ReqInvokeBrokerToResetOffset,
-					&codec.ResetOffsetRequestHeader{Group: "g", Topic: "T", QueueID: -1}, nil)
-			}
-			reset(c.B)
-			time.AfterFunc(100*time.Millisecond, func() { reset(c.A) })
-			defer Elapse(time.Second)
-			got, _ = p.PullOn(1, at)
-			require.Equal(f, []string{"a", "b", "c", "d"}, got, model)
-		})
-	}
 }
 
 func TestDrainOfAMappedQueueIsRefusedBeforeItBegins(t *testing.T) {

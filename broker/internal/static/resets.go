@@ -1,0 +1,79 @@
+package static
+
+import (
+	"skylark/broker/pop"
+	"skylark/codec"
+	"skylark/codec/body"
+	"skylark/internal/wording"
+)
+
+// Tools reset the physical queues of each broker, in any order, but a pulling consumer has one position in the logical
+// queue. So a reset that goes back in a segment is passed on through the later ones, and the leader, which it reaches last,
+// tells the consumer where the group now stands.
+
+// ResetsInBroker reports whether the broker applies a topic's resets itself. Clients would not find the physical queues of a
+// static topic among their own.
+func (svc *Service) ResetsInBroker(topic string) bool {
+	return svc.o.Config.Broker().UseServerSideResetOffset || svc.o.Statics.Get(topic) != nil
+}
+
+// PassOnReset takes a group back in the segments after the physical queues that moves have left behind. A request has just
+// reset it there, from some offsets to others.
+func (svc *Service) PassOnReset(h *codec.ResetOffsetRequestHeader, before map[int32]codec.QueueOffset,
+	after map[body.MessageQueue]codec.QueueOffset) error {
+	topic, d := h.Topic, svc.o.Statics.Get(h.Topic)
+	if d == nil || h.Timestamp < 0 {
+		return nil
+	}
+	for _, items := range d.HostedQueues {
+		for i, item := range items[:len(items)-1] {
+			from, known := before[item.QueueID]
+			to, reset := after[svc.o.Self.Queue(topic, item.QueueID)]
+			if item.BrokerName != d.BrokerName || !reset || known && from <= to && to > codec.QueueOffset(item.StartOffset) {
+				continue
+			}
+			next := svc.segment(queueOf(topic, items), i+1)
+			if err := next.rewind(h.Group, h.Timestamp); err != nil {
+				return wording.Errorf("the reset has not reached %s, which has later messages of the static topic %s: %w",
+					next.BrokerName, topic, err)
+			}
+		}
+	}
+	return nil
+}
+
+// rewind resets a group to the first message at or after a time, unless it is behind that.
+func (s segment) rewind(group string, millis int64) error {
+	at, err := s.search(millis)
+	if err != nil {
+		return err
+	}
+	if now, found, err := s.progress(group, false); err != nil {
+		return err
+	} else if first, _, err := s.bounds(); err != nil {
+		return err
+	} else if found {
+		at = max(min(at, now), first)
+	}
+	_, err = s.svc.ask(s.topic, s.BrokerName, codec.ReqInvokeBrokerToResetOffset, &codec.ResetOffsetRequestHeader{
+		Topic: s.topic, Group: group, QueueID: s.QueueID, Offset: &at, Timestamp: millis})
+	return err
+}
+
+// Behind returns how far before a physical queue a group stands in its logical queue, if it is reset to an offset there.
+// That is 0 unless this broker leads the queue, and the offset is its first one here.
+func (svc *Service) Behind(physical pop.GroupQueue, at codec.QueueOffset) codec.QueueOffset {
+	m := svc.o.Statics.Lookup([]byte(physical.Topic))
+	if m == nil || m.ByHead[physical.QueueID] == nil {
+		return 0
+	}
+	q := m.ByHead[physical.QueueID]
+	if q.Head != q.Last() || at != q.Head.Physical(0) {
+		return 0
+	}
+	// A broker that does not answer has not been reset either. When it is, it passes the reset on.
+	if logical, behind, _ := svc.unfinished(q, len(q.Segments)-1, physical.Group, false); behind {
+		return q.Head.Start() - logical
+	}
+	return 0
+}

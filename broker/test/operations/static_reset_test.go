@@ -1,0 +1,164 @@
+package operations_test
+
+import (
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	. "skylark/broker/internal/brokertest"
+	"skylark/codec"
+	"skylark/codec/body"
+)
+
+// runningConsumer is a pull consumer of g in the logical queue 1.
+type runningConsumer struct {
+	*Peer
+	model body.MessageModel
+	at    codec.QueueOffset
+}
+
+func runConsumer(leader *Instance, id string, model body.MessageModel, at codec.QueueOffset) *runningConsumer {
+	c, cd := &runningConsumer{leader.Dial(), model, at}, Consumer(leader.T.(*testing.T), "g", 1, "T *")
+	cd.ConsumeType, cd.MessageModel = body.ConsumeActively, model
+	c.Beat(id, cd)
+	return c
+}
+
+func (c *runningConsumer) read() (got []string) {
+	got, c.at = c.PullOn(1, c.at)
+	return got
+}
+
+func (c *runningConsumer) autoCommit(at codec.QueueOffset) {
+	if c.model == body.Clustering {
+		require.NoError(c.T, c.Oneway(Request(codec.ReqUpdateConsumerOffset,
+			&codec.UpdateConsumerOffsetRequestHeader{ConsumerGroup: "g", Topic: "T", QueueID: 1, CommitOffset: at}, nil)))
+		synctest.Wait()
+	}
+}
+
+func resetTo(b *Instance, millis int64) {
+	b.MustCall(codec.ReqInvokeBrokerToResetOffset,
+		&codec.ResetOffsetRequestHeader{Group: "g", Topic: "T", QueueID: -1, Timestamp: millis, IsForce: true}, nil)
+}
+
+func TestResetLeadsARunningConsumerBackAcrossAMove(t *testing.T) {
+	resets := map[string]func(f *fleet, meanwhile func()){
+		"leader first":           func(f *fleet, meanwhile func()) { resetTo(f.b, 0); meanwhile(); resetTo(f.a, 0) },
+		"leader last":            func(f *fleet, _ func()) { resetTo(f.a, 0); Elapse(5 * time.Second); resetTo(f.b, 0) },
+		"only the former broker": func(f *fleet, _ func()) { resetTo(f.a, 0) },
+		"group reset":            func(f *fleet, _ func()) { f.must("group reset", "group=g topic=T to=earliest") },
+		"one physical queue": func(f *fleet, _ func()) {
+			f.a.MustCall(codec.ReqInvokeBrokerToResetOffset,
+				&codec.ResetOffsetRequestHeader{Group: "g", Topic: "T", Offset: new(codec.QueueOffset)}, nil)
+		},
+	}
+	for name, reset := range resets {
+		for _, model := range []body.MessageModel{body.Clustering, body.Broadcasting} {
+			for _, want := range [][]string{{"a", "b", "c"}, {"a", "b", "c", "d"}} {
+				t.Run(fmt.Sprint(name, model, want), func(t *testing.T) {
+					twoBrokers(t, "", func(f *fleet) {
+						c := movedAfterThree(f)
+						if len(want) > 3 {
+							c.Send(c.B, "d")
+						}
+						members := []*runningConsumer{runConsumer(c.B, "one", model, 0)}
+						if model == body.Broadcasting {
+							members = append(members, runConsumer(c.B, "other", model, 0))
+						}
+						readAll := func() {
+							for _, m := range members {
+								m.read()
+								m.autoCommit(m.at)
+							}
+							Elapse(5 * time.Second)
+						}
+						readAll()
+						reset(f, readAll)
+						for _, m := range members {
+							require.Equal(f, want, m.read())
+							require.Empty(f, m.read())
+						}
+					})
+				})
+			}
+		}
+	}
+}
+
+// movedAfterThree has a, b and c on A, and an empty queue on B from the logical offset 100.
+func movedAfterThree(f *fleet) *StaticCluster {
+	c := StaticClusterOf(f.T, f.a, f.b)
+	c.B.CreateGroup("g", nil)
+	for _, text := range []string{"a", "b", "c"} {
+		c.Send(c.A, text)
+	}
+	c.BeginMove(c.A, c.B)
+	c.Place(c.B, 100)
+	Elapse(2 * time.Second)
+	return c
+}
+
+func TestResetLeadsAConsumerBackFromAMiddleSegment(t *testing.T) {
+	afterAMove(t, func(f *fleet, c *StaticCluster) {
+		c.BeginMove(c.B, c.A)
+		c.Place(c.A, 200)
+		c.Send(c.A, "e")
+		Elapse(2 * time.Second)
+		m := runConsumer(c.A, "one", body.Clustering, 100)
+		m.autoCommit(100)
+		resetTo(c.B, 0)
+		resetTo(c.A, 0)
+		require.Equal(f, []string{"a", "b", "c", "d", "e"}, m.read())
+	})
+}
+
+func TestResetAcrossAMoveOutlastsAKillOfTheLeader(t *testing.T) {
+	afterAMove(t, func(f *fleet, c *StaticCluster) {
+		m := runConsumer(c.B, "one", body.Clustering, 1)
+		m.read()
+		m.autoCommit(m.at)
+		resetBoth(c, 0)
+		leader := c.B.Kill()
+		Elapse(2 * time.Second)
+		require.Equal(f, []string{"a", "b", "c", "d"}, runConsumer(leader, "one", body.Clustering, m.at).read())
+	})
+}
+
+func TestResetOfAStaticTopicIsAlwaysMadeInTheBroker(t *testing.T) {
+	twoBrokers(t, "useServerSideResetOffset=false\n", func(f *fleet) {
+		c := movedAfterThree(f)
+		m := runConsumer(c.B, "one", body.Clustering, 0)
+		m.read()
+		m.autoCommit(m.at)
+		resetBoth(c, 0)
+		m.autoCommit(m.at)
+		require.EqualValues(f, 3, c.A.LagOf("g"))
+		require.Equal(f, []string{"a", "b", "c"}, m.read())
+	})
+}
+
+func TestResetOutlastsTheOldCommitsOfALitePullConsumerBeforeAMove(t *testing.T) {
+	afterAMove(t, func(f *fleet, c *StaticCluster) {
+		m := runConsumer(c.B, "one", body.Clustering, 2)
+		m.autoCommit(2)
+		resetBoth(c, 0)
+		require.Equal(f, []string{"a", "b", "c", "d"}, m.read())
+		m.autoCommit(2)
+		require.EqualValues(f, 4, c.A.LagOf("g")+c.B.LagOf("g"), "it may not have polled")
+		m.autoCommit(3)
+		require.EqualValues(f, 1, c.A.LagOf("g")+c.B.LagOf("g"))
+		m.autoCommit(101)
+		require.Zero(f, c.A.LagOf("g")+c.B.LagOf("g"))
+	})
+}
+
+func TestResetThatOnlyGoesBackSkipsNothingAfterAMove(t *testing.T) {
+	afterAMove(t, func(f *fleet, c *StaticCluster) {
+		f.must("group reset", "group=g topic=T onlyBack=true to="+time.Now().Format(time.RFC3339))
+		require.Equal(f, []string{"b", "c", "d"}, resume(f.T, c.B))
+	})
+}
