@@ -28,7 +28,8 @@ func TestRoutineChanges(t *testing.T) {
 				sources: []string{"changes"}})
 			sys := startSystem(t, w)
 			changes := []string{"push-version", "push-popped", "poll-popped", "poll_broadcast-deploy", "broadcast-offline",
-				"broadcast-late-slow", "poll_broadcast-late-slow", "broadcast-grown", "poll_broadcast-grown"}
+				"broadcast-late-slow", "poll_broadcast-late-slow", "broadcast-grown", "poll_broadcast-grown",
+				"poll-replay", "poll-unpolled"}
 			kinds := []string{"push", "orderly", "poll", "broadcast", "poll_broadcast"}
 			if version == javaoracle.Version55 {
 				kinds = append(kinds, "pop")

@@ -30,6 +30,7 @@ public final class Changes {
     private final BlockingQueue<String> received = new LinkedBlockingQueue<>();
     private final Set<String> awaited = new TreeSet<>();
     private final CountDownLatch pulling = new CountDownLatch(1);
+    private final Semaphore polling = new Semaphore(1, true);
     private DefaultMQPushConsumer push;
     private volatile boolean pulled;
 
@@ -55,6 +56,8 @@ public final class Changes {
                         Map.entry("resize", Changes::resize),
                         Map.entry("again", Changes::topicMadeAgain),
                         Map.entry("reset", Changes::reset),
+                        Map.entry("replay", Changes::replayAlone),
+                        Map.entry("unpolled", Changes::unpolledReplay),
                         Map.entry("version", Changes::skippedHeartbeat),
                         Map.entry("popped", Changes::retriesOfPop));
         for (String arg : args) {
@@ -193,12 +196,36 @@ public final class Changes {
     /** Moves the running member back over messages that it has consumed. */
     private void reset() throws Exception {
         begin(2);
+        rewind();
+        send("after", 2, 0);
+        await();
+    }
+
+    /** No later message moves the member's offset, so the replay ends at the offset that it had before. */
+    private void replayAlone() throws Exception {
+        begin(2);
+        rewind();
+        await();
+        awaitOutput("group list", name + " +1 +0 ");
+    }
+
+    /** The member fetches the replay and goes on committing its old offset, but the application polls no more. */
+    private void unpolledReplay() throws Exception {
+        Runnable stop = begin(2);
+        awaitOutput("group list", name + " +1 +0 ");
+        polling.acquire();
+        rewind();
+        CompletableFuture.runAsync(stop, CompletableFuture.delayedExecutor(45, TimeUnit.SECONDS)).join();
+        polling.release();
+        start("A");
+        await();
+    }
+
+    private void rewind() throws Exception {
         if (!kind.endsWith("broadcast")) awaitOutput("group list", name + " +1 +0 ");
         received.clear();
         admin("group reset NAME NAME --to earliest -y");
         for (int i = 0; i < 6; i++) awaited.add("first" + i);
-        send("after", 2, 0);
-        await();
     }
 
     /** A rebalance raises the version in this way, and skips its heartbeat if another is under way. */
@@ -223,11 +250,12 @@ public final class Changes {
         if (!received.isEmpty()) throw new AssertionError("repeated: " + received);
     }
 
-    private void begin(int queues) throws Exception {
+    private Runnable begin(int queues) throws Exception {
         admin("topic create NAME -q " + queues);
-        start("A");
+        Runnable stop = start("A");
         send("first", queues, 0);
         await();
+        return stop;
     }
 
     private void configure(ClientConfig c, String tag) {
@@ -249,7 +277,14 @@ public final class Changes {
             c.start();
             Runnable loop =
                     () -> {
-                        while (tag.equals("A") && c.isRunning()) note(c.poll(200));
+                        while (tag.equals("A") && c.isRunning()) {
+                            polling.acquireUninterruptibly();
+                            try {
+                                if (c.isRunning()) note(c.poll(200));
+                            } finally {
+                                polling.release();
+                            }
+                        }
                     };
             new Thread(loop).start();
             return c::shutdown;
