@@ -110,6 +110,7 @@ func (m *ConsumerManager) Register(r Registration, notify bool) (resend bool, er
 		return false, err
 	}
 	r.Client.stamp(m.clock)
+	r.Client.broadcasts = r.Model == body.Broadcasting
 	m.mu.Lock()
 	c, err := m.enter(&r)
 	if err != nil {

@@ -27,6 +27,8 @@ type Client struct {
 	missed int
 	// twice: it is known that another connection of this id is alive too.
 	twice bool
+	// broadcasts is what its own last heartbeat said.
+	broadcasts bool
 }
 
 // stamp sets heard.
@@ -69,6 +71,18 @@ func (c *Consumers) Subscriptions() map[string]*Subscription { return *c.subs.Lo
 
 // Broadcasting tells that every member gets every message.
 func (c *Consumers) Broadcasting() bool { return *c.model.Load() == body.Broadcasting }
+
+// AllBroadcast reports whether every member has said that it broadcasts. Broadcasting follows only the last heartbeat.
+func (c *Consumers) AllBroadcast() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, cl := range c.clients {
+		if !cl.broadcasts {
+			return false
+		}
+	}
+	return len(c.clients) > 0
+}
 
 // Model is the group's message model.
 func (c *Consumers) Model() body.MessageModel { return *c.model.Load() }

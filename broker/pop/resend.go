@@ -1,45 +1,107 @@
 package pop
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"time"
 
+	"skylark/broker/internal/msgprop"
+	"skylark/broker/stats"
 	"skylark/codec"
 	"skylark/store"
 )
 
 // Resend copies a dead letter into the retry topic that a group reads when it pops topic, with no attempts counted.
 func (s *Service) Resend(rec *codec.Record, topic, group string) error {
-	m := rec.Message()
-	m.PreparedTransactionOffset = 0 // it may be a mirror's mark
-	m.Topic, m.QueueID, m.ReconsumeTimes = s.RetryTopics(topic, group)[0], 0, 0
-	m.BornHost, m.StoreHost = s.o.StoreHost(), s.o.StoreHost()
-	m.Properties = codec.RemoveProperty(nil, rec.Properties, codec.PropRetryTopic, codec.PropDLQOriginTopic,
-		codec.PropDLQOriginMessageID, codec.PropOriginStored)
-	m.Properties = retryProperties(m, group, rec.Properties)
-	if err := s.o.MakeTopic(m.Topic); err != nil {
-		return err
-	}
-	put, alive := s.o.Forward(m, topic, rec.PhyOffset)
-	if !alive {
+	fresh := *rec
+	fresh.ReconsumeTimes = 0
+	fresh.Properties = codec.RemoveProperty(nil, rec.Properties, codec.PropDLQOriginTopic, codec.PropDLQOriginMessageID,
+		codec.PropOriginStored)
+	alive, err := s.copyTo(s.RetryTopics(topic, group)[0], &fresh, topic, group)
+	if err == nil && !alive {
 		return fmt.Errorf("pop: topic %s was deleted after this message", topic)
 	}
-	return s.appended(m, &put)
+	return err
+}
+
+// copyTo copies a group's retry or dead letter of topic to one of its retry topics, or to its dead letters. It stores
+// nothing if topic was deleted since.
+func (s *Service) copyTo(name string, rec *codec.Record, topic, group string) (alive bool, err error) {
+	m, dead := rec.Message(), name == codec.DLQTopic(group)
+	pops := !dead && name != codec.RetryTopic(group)
+	m.PreparedTransactionOffset = 0 // it may be a mirror's mark
+	m.Topic, m.QueueID, m.BornHost, m.StoreHost = name, 0, s.o.StoreHost(), s.o.StoreHost()
+	m.Properties = codec.RemoveProperty(nil, rec.Properties, codec.PropRetryTopic, codec.PropDelayTimeLevel)
+	if dead {
+		m.Properties = codec.RemoveProperty(nil, m.Properties, codec.PropOriginStored)
+	}
+	if !pops && topic != "" {
+		m.Properties = codec.AppendProperty(m.Properties, codec.PropRetryTopic, topic)
+	}
+	m.Properties = retryProperties(m, group, rec.Properties)
+	if err := s.o.MakeTopic(name); err != nil {
+		return false, err
+	}
+	if pops {
+		s.beginRetries(queueKey{name, group, 0})
+	}
+	put, alive := s.o.Forward(m, cmp.Or(topic, string(rec.Topic)), rec.PhyOffset)
+	if !alive {
+		return false, nil
+	}
+	if err = s.appended(m, &put); err == nil && dead {
+		s.count(stats.DeadLetter, group, topic)
+	}
+	return true, err
 }
 
 // idleBeforeMove is how long a group has not popped a topic when it is taken to have changed to pulls.
 const idleBeforeMove = 30 * time.Second
 
 // MoveRetries moves some of a group's POP retries to the retry topic of its pull consumers, which must exist. It
-// reports whether more are left.
+// reports whether more are left. With the name of that retry topic, it moves the other way.
 func (s *Service) MoveRetries(topic, group string) (more bool, err error) {
-	for _, name := range s.RetryTopics(topic, group) {
-		for id := range s.o.TopicQueues(name) {
+	return s.moveRetries(topic, group, func(rec *codec.Record, origin string) string {
+		if topic != codec.RetryTopic(group) {
+			return codec.RetryTopic(group)
+		}
+		name := s.RetryTopics(origin, group)[0]
+		_, fits := msgprop.Fit(codec.AppendProperty(codec.RemoveProperty(nil, rec.Properties, codec.PropRetryTopic,
+			codec.PropDelayTimeLevel, msgprop.OriginGroup), msgprop.OriginGroup, group))
+		if !fits || s.o.TopicQueues(origin) == 0 || len(name) > codec.MaxRetryTopicLength { // no pop here can get it
+			return codec.DLQTopic(group)
+		}
+		return name
+	})
+}
+
+// GiveUpRetries is MoveRetries for a group that has no consumer for them. They become dead letters.
+func (s *Service) GiveUpRetries(topic, group string) (more bool, err error) {
+	return s.moveRetries(topic, group, func(*codec.Record, string) string { return codec.DLQTopic(group) })
+}
+
+// moveRetries moves a batch of each retry queue. target names the topic for a retry that was first sent to origin.
+func (s *Service) moveRetries(topic, group string, target func(rec *codec.Record, origin string) string) (more bool, _ error) {
+	sources, pulled := []string{topic}, topic == codec.RetryTopic(group)
+	if !pulled {
+		sources = s.RetryTopics(topic, group)
+	}
+	storeCopy := func(rec *codec.Record) error {
+		origin := topic
+		if pulled {
+			named, _ := rec.Property(codec.PropRetryTopic)
+			origin = string(named)
+		}
+		_, err := s.copyTo(target(rec, origin), rec, origin, group)
+		return err
+	}
+	for _, name := range sources {
+		for _, id := range s.o.StoredQueues(name) {
 			if at, _ := s.Position(name, group, id); at >= s.o.Store.MaxOffset(name, id) {
 				continue
 			}
-			left, err := s.moveRetries(queueKey{name, group, id}, topic)
+			left, err := s.moveBatch(queueKey{name, group, id}, storeCopy)
 			if more = more || left; err != nil {
 				return more, err
 			}
@@ -61,23 +123,42 @@ func (s *Service) PoppedLately(topic, group string) bool {
 	return false
 }
 
-func (s *Service) moveRetries(k queueKey, topic string) (more bool, err error) {
+// moveBatch lets the group's offset pass retries only when their copies are confirmed, since lag, a retirement and a mirror
+// all take that offset for the truth. If the confirmation fails, the batch is copied again later. So that this happens once
+// in an outage, a batch begins only on a confirmed log.
+func (s *Service) moveBatch(k queueKey, storeCopy func(*codec.Record) error) (more bool, err error) {
+	term, deleted := s.table.Load(), s.o.DeletedBefore(k.topic)
+	if err := s.o.Confirm(s.o.Store.MaxPhyOffset()); err != nil || !term.serving.Load() {
+		return false, err
+	}
 	q := s.lockQueue(k)
-	defer q.mu.Unlock()
 	from := s.position(q, &Request{}, &Settings{})
-	next, err := s.EachRetry(GroupQueue{k.topic, k.group, k.queueID}, from, entriesPerRead, func(rec *codec.Record) error {
-		err := s.copyForPull(rec, topic, k.group)
+	next := from
+	end, err := s.EachRetry(GroupQueue{k.topic, k.group, k.queueID}, from, entriesPerRead, func(rec *codec.Record) error {
+		err := storeCopy(rec)
 		if err == nil {
-			s.skip(q, false, from, rec.QueueOffset+1)
-			s.noteProgress(q)
+			next = rec.QueueOffset + 1
 		}
 		return err
 	})
-	if err != nil {
+	if q.mu.Unlock(); err == nil {
+		next = end
+	}
+	if err := s.o.Confirm(s.o.Store.MaxPhyOffset()); err != nil {
 		return false, err
 	}
-	s.skip(q, false, from, next)
-	return next > from && next < s.o.Store.MaxOffset(k.topic, k.queueID), nil
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	s.followMove(q)
+	// Meanwhile the role, the queue or the offset may have changed.
+	if !term.serving.Load() || s.o.DeletedBefore(k.topic) != deleted || s.committed(k) < 0 {
+		return false, err
+	}
+	if at := s.position(q, &Request{}, &Settings{}); at >= from {
+		s.skip(q, false, at, next)
+		s.noteProgress(q)
+	}
+	return next > from && next < s.o.Store.MaxOffset(k.topic, k.queueID), err
 }
 
 // EachRetry visits up to most of a group's messages in a retry queue, and returns the offset after them. It takes none.
@@ -109,17 +190,4 @@ func (s *Service) FinishRetries(k GroupQueue, next codec.QueueOffset) {
 	q := s.lockQueue(queueKey{k.Topic, k.Group, k.QueueID})
 	defer q.mu.Unlock()
 	s.skip(q, false, s.position(q, &Request{}, &Settings{}), next)
-}
-
-func (s *Service) copyForPull(rec *codec.Record, topic, group string) error {
-	m := rec.Message()
-	m.PreparedTransactionOffset = 0
-	m.Topic, m.QueueID, m.BornHost, m.StoreHost = codec.RetryTopic(group), 0, s.o.StoreHost(), s.o.StoreHost()
-	m.Properties = codec.RemoveProperty(nil, rec.Properties, codec.PropRetryTopic)
-	m.Properties = codec.AppendProperty(m.Properties, codec.PropRetryTopic, topic)
-	m.Properties = retryProperties(m, group, rec.Properties)
-	if put, alive := s.o.Forward(m, topic, rec.PhyOffset); alive {
-		return s.appended(m, &put)
-	}
-	return nil
 }

@@ -108,6 +108,8 @@ type Options struct {
 	StoredQueues func(topic string) []int32
 	// FlushLog makes the messages durable that consumers have got. It may be nil.
 	FlushLog func() error
+	// Confirm waits for a limited time until the log up to end is confirmed and in the queues. It may be nil.
+	Confirm func(end codec.PhyOffset) error
 	// Stored counts a message that was put.
 	Stored func(m *codec.Message, put *store.PutResult)
 	// Forward appends m, a copy of the record at source that is meant for topic. It returns false, and appends nothing, if
@@ -178,6 +180,9 @@ func New(o Options) *Service {
 	}
 	if o.StoredQueues == nil {
 		o.StoredQueues = func(string) []int32 { return nil }
+	}
+	if o.Confirm == nil {
+		o.Confirm = func(codec.PhyOffset) error { return nil }
 	}
 	if o.FlushLog == nil {
 		o.FlushLog = func() error { return nil }

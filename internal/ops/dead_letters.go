@@ -111,7 +111,7 @@ func (s *Session) ResendDeadLetters(ctx context.Context, a *ResendArgs) (*Plan, 
 	if err != nil {
 		return nil, err
 	}
-	resend, err := s.resender(a, views)
+	resend, err := s.resender(ctx, a, views)
 	if err != nil {
 		return nil, err
 	}
@@ -175,7 +175,7 @@ func (s *Session) resendRange(ctx context.Context, q Queue, resend resendFunc) e
 }
 
 // resender chooses the way that reaches the group. Groups that pull and groups that pop read different retry topics.
-func (s *Session) resender(a *ResendArgs, views []Answer[*insight.Group]) (resendFunc, error) {
+func (s *Session) resender(ctx context.Context, a *ResendArgs, views []Answer[*insight.Group]) (resendFunc, error) {
 	if a.ToTopic {
 		return func(ctx context.Context, m *Message) error {
 			_, err := s.Republish(ctx, m, originOf(m, a.Group))
@@ -189,6 +189,11 @@ func (s *Session) resender(a *ResendArgs, views []Answer[*insight.Group]) (resen
 			return nil, Invalidf("group %s has no retry queue; %s", a.Group, wayOut)
 		} else if c != nil {
 			ordered, lite = ordered || c.ConsumeMessageOrderly, lite || c.Attributes[group.LiteBindTopic] != ""
+		}
+		// The broker would make dead letters of them again. A user who may not see the members can still resend.
+		if online, _ := s.Connections(ctx, r.Broker, a.Group); broadcasts(&online) &&
+			online.SubscriptionTable[codec.RetryTopic(a.Group)] == nil {
+			return nil, Invalidf("group %s broadcasts, and reads no retries; %s", a.Group, wayOut)
 		}
 		for _, q := range r.Value.Queues {
 			pulls = pulls || q.Topic == codec.RetryTopic(a.Group)

@@ -210,6 +210,7 @@ type movement struct {
 	unreadable, unowned, limited, stuck, held, hot, slow []Progress
 	in, out                                              int64 // all queues
 	slowIn, slowOut                                      int64
+	left                                                 int64           // retries that a broadcasting group cannot read
 	served                                               map[string]bool // the brokers at which the group has finished messages
 }
 
@@ -262,6 +263,8 @@ func compare(before, after *Group, storm bool) (m movement) {
 		out := max(in-(q.Lag-was.Lag), 0)
 		m.in, m.out, m.served[q.Broker] = m.in+in, m.out+out, m.served[q.Broker] || out > 0
 		switch {
+		case after.Broadcasting && codec.IsRetryTopic(q.Topic) && !after.subscribed[codec.RetryTopic(after.Name)]:
+			m.left += q.Lag
 		case !storm && q.Lag-q.InFlight <= in && keepsOnePopOpen(was, q):
 			q.Committed = *q.firstUnacked
 			m.held = append(m.held, q)
@@ -352,7 +355,10 @@ func diagnose(before, after *Group, window time.Duration, retries int64) *Diagno
 			f.Advice = "After a failover, clients need up to 30 s to find the master. Otherwise look for a paused member."
 		}
 	}
-	if after.Broadcasting {
+	if m.left > 0 {
+		f := d.add(Broadcasts, nil, "{0} retries are left from clustering consumers", m.left)
+		f.Advice = "Broadcasting members get no retries. After 10 minutes without a clustering member, these become dead letters."
+	} else if after.Broadcasting {
 		d.add(Broadcasts, nil, "")
 	} else if len(d.Findings) == 0 {
 		d.add(Healthy, nil, "")

@@ -186,20 +186,26 @@ type Guided struct {
 func StartGuided(t testing.TB) *Guided {
 	t.Helper()
 	network := mem.NewNetwork()
-	set := config.NewControllerSet()
-	testconf.Load(t, set, "controllerDLegerGroup=g\ncontrollerDLegerSelfId=n0\ncontrollerDLegerPeers=n0-"+OnlyController+
-		"\ncontrollerStorePath=/c\nbindAddress=127.0.0.1\n")
-	c, err := controller.New(controller.Options{Config: set, FS: vfs.NewMem(), Log: slog.New(slog.DiscardHandler),
-		NewEngine: func(o reactor.Options) reactor.Engine { return mem.NewOn(network, o) }})
-	require.NoError(t, err)
-	require.NoError(t, c.Start())
-	g := &Guided{t: t, Dialer: client.DialerFunc(func(ctx context.Context, nw, addr string) (net.Conn, error) {
+	return StartGuidedOn(t, network, client.DialerFunc(func(ctx context.Context, nw, addr string) (net.Conn, error) {
 		if addr == OnlyController {
 			return network.Dial(ctx, addr)
 		}
 		var d net.Dialer
 		return d.DialContext(ctx, nw, addr)
-	})}
+	}))
+}
+
+// StartGuidedOn runs the controller on a network. dial reaches it and the brokers.
+func StartGuidedOn(t testing.TB, network *mem.Network, dial client.Dialer) *Guided {
+	t.Helper()
+	set := config.NewControllerSet()
+	testconf.Load(t, set, "controllerDLegerGroup=g\ncontrollerDLegerSelfId=n0\ncontrollerDLegerPeers=n0-"+OnlyController+
+		"\ncontrollerStorePath=/c\nbindAddress=127.0.0.1\n")
+	c, err := controller.New(controller.Options{Config: set, FS: vfs.NewMem(), Log: slog.New(slog.DiscardHandler), Dialer: dial,
+		NewEngine: func(o reactor.Options) reactor.Engine { return mem.NewOn(network, o) }})
+	require.NoError(t, err)
+	require.NoError(t, c.Start())
+	g := &Guided{t: t, Dialer: dial}
 	g.Client = client.New(client.Options{Dialer: g.Dialer, Log: slog.New(slog.DiscardHandler)})
 	t.Cleanup(func() {
 		require.NoError(t, g.Client.Close())

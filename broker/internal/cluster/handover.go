@@ -87,6 +87,7 @@ func (node *Node) StopHandover() {
 // quiesce puts all that was accepted into the log.
 func (node *Node) quiesce(ctx context.Context) {
 	node.awaitSends(ctx)
+	node.o.Services.Receive.AwaitMove(ctx)
 	if err := node.o.State.Sync(); err != nil {
 		node.o.Log.Warn("the newest progress is not handed over", "error", err)
 	}

@@ -4,6 +4,7 @@
 package cluster
 
 import (
+	"context"
 	"errors"
 	"log/slog"
 	"net"
@@ -119,6 +120,7 @@ type Services struct {
 	Receive interface {
 		Engine() *pop.Service
 		Start(wasSlave bool)
+		AwaitMove(ctx context.Context)
 		Inherit(from, confirmed, end store.PhyOffset) (resign func())
 	}
 	Escape  interface{ SendHalf(m *codec.Message) error }

@@ -33,7 +33,7 @@ func (svc *Service) consumedTopics(group string) []string {
 	}
 	if members := svc.o.Consumers.Get(group); members != nil {
 		if members.Broadcasting() { // each member keeps its own offsets
-			return nil
+			return svc.leftRetries(members, names)
 		}
 		names = slices.AppendSeq(names, maps.Keys(members.Subscriptions()))
 	}
@@ -51,6 +51,23 @@ func (svc *Service) consumedTopics(group string) []string {
 	}
 	slices.Sort(names)
 	return slices.Compact(names)
+}
+
+// leftRetries returns the retry topics in which clustering consumers have left messages to a group that broadcasts. names has
+// the topics of its offsets.
+func (svc *Service) leftRetries(members *conn.Consumers, names []string) []string {
+	group, retry := members.Group, codec.RetryTopic(members.Group)
+	names = slices.DeleteFunc(names, func(name string) bool { return codec.NormalTopicOf(name, group) == name })
+	if members.Subscriptions()[retry] == nil || !members.AllBroadcast() {
+		names = append(names, retry)
+	}
+	slices.Sort(names)
+	return slices.DeleteFunc(names, func(name string) bool {
+		return !slices.ContainsFunc(svc.o.Store.Queues(name), func(id int32) bool {
+			at, _ := svc.o.Pop.Position(name, group, id)
+			return max(at, svc.MinOffset(name, id)) < svc.MaxOffset(name, id)
+		})
+	})
 }
 
 // EachQueue visits the progress of a group in every queue that it consumes, without the owners. It may wait for the disk.

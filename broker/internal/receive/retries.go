@@ -1,16 +1,15 @@
 package receive
 
 import (
-	"cmp"
-	"fmt"
+	"context"
+	"errors"
 	"slices"
 	"time"
 
-	"skylark/broker/internal/msgprop"
-	"skylark/broker/internal/refusal"
-	"skylark/broker/pop"
+	"skylark/broker/conn"
+	"skylark/broker/internal/tasks"
 	"skylark/codec"
-	"skylark/store"
+	"skylark/internal/chans"
 )
 
 const (
@@ -20,99 +19,98 @@ const (
 	maxMoves = 1024
 	// absentRounds is how many rounds a push consumer has to show up, as after a restart. Its heartbeats are 30 s apart.
 	absentRounds = 6
+	// broadcastRounds is how many rounds any clustering consumer has. It is longer, since dead letters need an operator.
+	broadcastRounds = 60
 )
+
+// succession counts the rounds for which a group has had no push consumer of its retries, and one kind of other consumers.
+type succession struct {
+	broadcast bool
+	rounds    int
+}
 
 // moveRetries gives push consumers the retries that their group has left when it stopped popping, and the other way round.
 // Lite pull consumers get theirs from the retry topics of POP.
+//
+// A broadcasting consumer reads no retry topic. A retry could be slipped into its pull of the topic, but it commits nothing
+// and drops what it fails, so nothing would prove that the retry was handled. Those retries become dead letters.
 func (svc *Service) moveRetries() {
-	before := svc.withoutPush
-	svc.withoutPush = map[string]int{}
+	before := svc.successions
+	svc.successions = map[string]succession{}
 	if svc.o.Self.IsSlave() {
 		return
 	}
-	for _, g := range svc.o.Groups.All() {
-		retry := codec.RetryTopic(g.Name)
-		if svc.readableQueues(retry) == 0 {
-			continue
+	lasts := func(group string, now succession, rounds int) bool {
+		if was := before[group]; was.broadcast == now.broadcast {
+			now.rounds = was.rounds
 		}
-		members := svc.o.Consumers.Get(g.Name)
-		if members != nil && members.Subscriptions()[retry] != nil {
+		now.rounds++
+		svc.successions[group] = now
+		return now.rounds > rounds
+	}
+	for _, g := range svc.o.Groups.All() {
+		retry, members := codec.RetryTopic(g.Name), svc.o.Consumers.Get(g.Name)
+		hasRetryTopic := svc.readableQueues(retry) > 0
+		switch {
+		case hasRetryTopic && members != nil && members.Subscriptions()[retry] != nil:
 			for topic := range members.Subscriptions() {
 				if topic != retry && !svc.engine.PoppedLately(topic, g.Name) {
 					svc.repeatMove(svc.engine.MoveRetries, topic, g.Name)
 				}
 			}
-			continue
-		}
-		read := svc.o.Consumers.PoppedTopics(g.Name) // lite pulls and those of the retry topic count too
-		if len(read) > 0 && !slices.Contains(read, retry) && (members == nil || !members.Broadcasting()) {
-			if svc.withoutPush[g.Name] = before[g.Name] + 1; before[g.Name] >= absentRounds {
-				svc.repeatMove(svc.moveToPops, retry, g.Name)
+		case svc.onlyBroadcasts(members):
+			if lasts(g.Name, succession{broadcast: true}, broadcastRounds) {
+				for _, topic := range append(slices.DeleteFunc(svc.o.Offsets.TopicsOf(g.Name), codec.IsRetryTopic), retry) {
+					svc.repeatMove(svc.engine.GiveUpRetries, topic, g.Name)
+				}
+			}
+		case hasRetryTopic:
+			read := svc.o.Consumers.PoppedTopics(g.Name) // lite pulls and those of the retry topic count too
+			if len(read) > 0 && !slices.Contains(read, retry) && lasts(g.Name, succession{}, absentRounds) {
+				svc.repeatMove(svc.engine.MoveRetries, retry, g.Name)
 			}
 		}
 	}
 }
 
+// onlyBroadcasts also looks for clustering consumers whose heartbeats stay at a proxy. members may be nil.
+func (svc *Service) onlyBroadcasts(members *conn.Consumers) bool {
+	return members != nil && members.AllBroadcast() &&
+		!slices.ContainsFunc(svc.o.Consumers.PoppedTopics(members.Group), func(topic string) bool {
+			return topic == codec.RetryTopic(members.Group) || svc.engine.PoppedLately(topic, members.Group)
+		})
+}
+
 // repeatMove calls move while it reports more, up to maxMoves times.
 func (svc *Service) repeatMove(move func(topic, group string) (more bool, err error), topic, group string) {
-	for range maxMoves {
-		more, err := move(topic, group)
-		if err != nil {
-			svc.o.Log.Warn("retries not moved to the present consumers", "topic", topic, "group", group, "error", err)
+	for i, more := 0, true; more && i < maxMoves; i++ {
+		var err error
+		svc.moving <- struct{}{}
+		if more = !svc.o.Moved() && !chans.Closed(svc.o.Tasks.Stopping()); more {
+			more, err = move(topic, group)
 		}
-		if err != nil || !more {
+		if <-svc.moving; err != nil {
+			svc.o.Log.Warn("retries not moved to the present consumers", "topic", topic, "group", group, "error", err)
 			return
 		}
 	}
 }
 
-// moveToPops moves some messages out of the retry topic of push consumers, and reports whether more may be left.
-func (svc *Service) moveToPops(retry, group string) (more bool, err error) {
-	for _, id := range svc.o.Store.Queues(retry) {
-		from, _ := svc.engine.Position(retry, group, id)
-		if from = max(from, svc.o.Store.MinOffset(retry, id)); from >= svc.o.Store.MaxOffset(retry, id) {
-			continue
-		}
-		q := pop.GroupQueue{Topic: retry, Group: group, QueueID: id}
-		next, err := svc.engine.EachRetry(q, from, maxPopMsgs, func(rec *codec.Record) error {
-			err := svc.copyForPops(rec, group)
-			if err == nil {
-				svc.engine.FinishRetries(q, rec.QueueOffset+1)
-			}
-			return err
-		})
-		if err != nil {
-			return false, err
-		}
-		svc.engine.FinishRetries(q, next)
-		more = more || next > from
+// AwaitMove waits for the retries that are being moved, so that the next master does not copy them again. No more begin to
+// move while Options.Moved is true.
+func (svc *Service) AwaitMove(ctx context.Context) {
+	select {
+	case svc.moving <- struct{}{}:
+		<-svc.moving
+	case <-ctx.Done():
 	}
-	return more, nil
 }
 
-// copyForPops stores the retry of a push consumer as one of POP, or as a dead letter if no pop here can get it.
-func (svc *Service) copyForPops(rec *codec.Record, group string) error {
-	origin, _ := rec.Property(codec.PropRetryTopic)
-	m, topic := rec.Message(), string(origin)
-	m.Topic, m.QueueID, m.PreparedTransactionOffset = svc.engine.RetryTopics(topic, group)[0], 0, 0
-	m.Properties = codec.RemoveProperty(nil, rec.Properties, codec.PropDelayTimeLevel, msgprop.OriginGroup)
-	named, fits := msgprop.Fit(codec.AppendProperty(codec.RemoveProperty(nil, m.Properties, codec.PropRetryTopic),
-		msgprop.OriginGroup, group))
-	if !fits || svc.readableQueues(topic) == 0 || len(m.Topic) > codec.MaxRetryTopicLength {
-		m.Topic = codec.DLQTopic(group)
-	} else {
-		m.Properties, m.BornHost = named, svc.o.Self.StoreHost()
-		defer svc.engine.FinishRetries(pop.GroupQueue{Topic: m.Topic, Group: group}, 0) // gives the group an offset there
+// confirmCopies is pop.Options.Confirm.
+func (svc *Service) confirmCopies(end codec.PhyOffset) error {
+	err, limit := svc.o.Durable.Wait(end), tasks.Millis(svc.o.Config.Store().SyncFlushTimeout)
+	if err == nil && !tasks.AwaitDispatch(context.Background(), svc.o.Clock, limit, svc.o.Store, end) {
+		return errors.New("the log has not reached the queues in time")
 	}
-	if err := svc.createRetryTopic(m.Topic); err != nil {
-		return err
-	}
-	m.StoreHost = svc.o.Self.StoreHost()
-	put, alive := svc.o.Delivery.Forward(m, cmp.Or(topic, string(rec.Topic)), rec.PhyOffset)
-	if alive && put.Status != store.PutOK {
-		return fmt.Errorf("%v: %w", put.Status, refusal.Put(&put))
-	} else if alive {
-		svc.countStored(m, &put)
-	}
-	return nil
+	return err
 }

@@ -93,8 +93,9 @@ type Service struct {
 	started  atomic.Bool
 	// unconfirmed is the log offset of the last pop that the replicas did not confirm in time, or 0.
 	unconfirmed atomic.Int64
-	unreleased  chan *pop.Response // pops that have failed after they took messages
-	withoutPush map[string]int     // the rounds of moveRetries for which a group has had only other consumers
+	unreleased  chan *pop.Response    // pops that have failed after they took messages
+	successions map[string]succession // by group; only moveRetries uses it
+	moving      chan struct{}         // is full while a batch of retries moves
 }
 
 // MaxOpen bounds the check points whose messages are invisible: about 120 MiB.
@@ -102,7 +103,7 @@ const MaxOpen = 1 << 20
 
 // New returns a Service. Its Engine must be loaded before use.
 func New(o Options) *Service {
-	svc := &Service{o: o, unreleased: make(chan *pop.Response, maxUnreleased)}
+	svc := &Service{o: o, unreleased: make(chan *pop.Response, maxUnreleased), moving: make(chan struct{}, 1)}
 	configDir := path.Join(svc.o.Config.Store().StorePathRootDir, "config")
 	bc := svc.o.Config.Broker()
 	svc.engine = pop.New(pop.Options{Store: svc.o.Store, Offsets: svc.o.Offsets, FS: svc.o.FS,
@@ -117,9 +118,9 @@ func New(o Options) *Service {
 		TopicQueues: svc.readableQueues, RetryLimit: svc.retryLimit, MakeTopic: svc.createRetryTopic,
 		Stored: svc.countStored, Forward: svc.o.Delivery.Forward, DeletedBefore: svc.o.Store.DeletedBefore,
 		RetryFilter: svc.o.Retries.Extend, OldestWaiting: svc.oldestWaiting, Freed: o.Lite.Wake, Count: svc.countEvent,
-		OrdersByKey: svc.ordersByKey,
-		HadName:     func(name string) bool { return o.Topics.Get(codec.SyncBrokerMemberTopic(name)) != nil },
-		Crashed:     o.Crashed, ConfirmsState: func() bool { return o.Durable.Replicated() && o.HasReplicas() },
+		OrdersByKey: svc.ordersByKey, Confirm: svc.confirmCopies,
+		HadName: func(name string) bool { return o.Topics.Get(codec.SyncBrokerMemberTopic(name)) != nil },
+		Crashed: o.Crashed, ConfirmsState: func() bool { return o.Durable.Replicated() && o.HasReplicas() },
 		HasReplicas: o.HasReplicas, GrowTopic: o.Topics.GrowPopRetry, StoredQueues: o.Store.Queues, FlushLog: svc.FlushLog})
 	svc.watchers = svc.engine.Watchers()
 	return svc

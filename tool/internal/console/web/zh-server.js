@@ -137,6 +137,7 @@ export default {
   "resend to the topic instead, where every group gets them": '请改为重发到主题，届时所有消费组都会收到',
   "group {} has no retry queue; {}": '消费组 {} 没有重试队列；{}',
   "the ordered group {} reads no retries; {}": '顺序消费组 {} 不读取重试消息；{}',
+  "group {} broadcasts, and reads no retries; {}": '消费组 {} 使用广播模式，不读取重试消息；{}',
   "no member of {} has read its retry topic yet; only remoting push consumers do": '{} 还没有成员读取过其重试主题；只有 Remoting 的 Push 消费者会读取',
   "{} cannot resend to a group that pops; {}": '{} 不能向 POP 消费组重发；{}',
   "{} cannot list its {}{}": '{} 无法列出 {}{}',

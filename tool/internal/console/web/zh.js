@@ -427,6 +427,9 @@ export default {
   'The lag is shrinking. Wait, or add members.': '堆积正在减少。可以等待，或增加成员。',
   'The group broadcasts': '消费组使用广播模式',
   'Each member keeps its own offsets, so the brokers know no lag.': '位点由各成员自行保存，Broker 无法得知堆积量。',
+  '{0} retries are left from clustering consumers': '集群模式的消费者遗留了 {0} 条重试消息',
+  'Broadcasting members get no retries. After 10 minutes without a clustering member, these become dead letters.':
+    '广播模式的成员收不到重试消息。连续 10 分钟没有集群模式的成员后，这些消息将成为死信。',
   'Messages arrive at {0} and are finished at {1}.': '消息到达速率 {0}，消费完成速率 {1}。',
   'clients {0} and {1}': '客户端 {0} 与 {1}',
   'max.receive.rate is {0} on {1}': '{1} 上的 max.receive.rate 为 {0}',
