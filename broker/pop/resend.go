@@ -82,7 +82,8 @@ func (s *Service) GiveUpRetries(topic, group string) (more bool, err error) {
 }
 
 // moveRetries moves a batch of each retry queue. target names the topic for a retry that was first sent to origin.
-func (s *Service) moveRetries(topic, group string, target func(rec *codec.Record, origin string) string) (more bool, _ error) {
+func (s *Service) moveRetries(topic, group string, target func(rec *codec.Record, origin string) string,
+) (more bool, _ error) {
 	sources, pulled := []string{topic}, topic == codec.RetryTopic(group)
 	if !pulled {
 		sources = s.RetryTopics(topic, group)

@@ -355,15 +355,21 @@ func diagnose(before, after *Group, window time.Duration, retries int64) *Diagno
 			f.Advice = "After a failover, clients need up to 30 s to find the master. Otherwise look for a paused member."
 		}
 	}
-	if m.left > 0 {
-		f := d.add(Broadcasts, nil, "{0} retries are left from clustering consumers", m.left)
-		f.Advice = "Broadcasting members get no retries. After 10 minutes without a clustering member, these become dead letters."
-	} else if after.Broadcasting {
-		d.add(Broadcasts, nil, "")
+	if after.Broadcasting {
+		d.addBroadcasts(m.left)
 	} else if len(d.Findings) == 0 {
 		d.add(Healthy, nil, "")
 	}
 	return d
+}
+
+func (d *Diagnosis) addBroadcasts(retries int64) {
+	if retries == 0 {
+		d.add(Broadcasts, nil, "")
+		return
+	}
+	f := d.add(Broadcasts, nil, "{0} retries are left from clustering consumers", retries)
+	f.Advice = "Broadcasting members get no retries. After 10 minutes without a clustering member, these become dead letters."
 }
 
 func (d *Diagnosis) addUnreadable(queues []Progress) {

@@ -29,6 +29,9 @@ type virtualQuorum struct {
 	network  *mem.Network
 }
 
+// masterHAPort is where the first master replicates.
+const masterHAPort = 3000
+
 func startVirtualQuorum(t *testing.T, conf string) *virtualQuorum {
 	network := mem.NewNetwork()
 	dial := client.DialerFunc(func(ctx context.Context, _, addr string) (net.Conn, error) { return network.Dial(ctx, addr) })
@@ -38,7 +41,8 @@ func startVirtualQuorum(t *testing.T, conf string) *virtualQuorum {
 	for i := range 3 {
 		b := Start(t, Setup{Conf: conf, Virtual: true, Network: q.network, FS: vfs.NewMem(), Namesrv: dial,
 			Prepare: func(b *Broker) {
-				b.Options.Listen, b.Options.ListenHA = []string{fmt.Sprint("127.0.0.1:", 2000+i)}, fmt.Sprint("127.0.0.1:", 3000+i)
+				b.Options.Listen = []string{fmt.Sprint("127.0.0.1:", 2000+i)}
+				b.Options.ListenHA = fmt.Sprint("127.0.0.1:", masterHAPort+i)
 				b.Options.ListenOn = func(addr string) (net.Listener, error) { return q.network.Listen(addr) }
 			}})
 		b.Eventually(func() bool { return !b.Self.Isolated.Load() })
@@ -65,7 +69,7 @@ const retryBytes = 8 << 10
 func (q *virtualQuorum) fromCopy(fate mem.Fate) (begun *atomic.Bool) {
 	begun = new(atomic.Bool)
 	q.network.SetHook(func(from, _ netip.AddrPort, size int) mem.Fate {
-		if from.Port() != 3000 || size < retryBytes && !begun.Load() {
+		if from.Port() != masterHAPort || size < retryBytes && !begun.Load() {
 			return mem.Fate{}
 		}
 		begun.Store(true)
