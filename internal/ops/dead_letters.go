@@ -3,12 +3,14 @@ package ops
 import (
 	"cmp"
 	"context"
+	"errors"
 	"math"
 	"slices"
 	"strings"
 	"time"
 
 	"skylark/broker/group"
+	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/shared/insight"
@@ -135,43 +137,62 @@ func (s *Session) ResendDeadLetters(ctx context.Context, a *ResendArgs) (*Plan, 
 		})
 	}
 	if len(a.IDs) == 0 {
-		err = s.planBulkResend(ctx, p, topic, resend)
+		err = s.planBulkResend(ctx, p, a.Group, resend)
 	}
 	return p, err
 }
 
 type resendFunc func(context.Context, *Message) error
 
-func (s *Session) planBulkResend(ctx context.Context, p *Plan, topic string, resend resendFunc) error {
-	queues, _, err := s.queues(ctx, s.Masters, topic)
+// noTopicError is the failure of a dead letter that has no topic to return to. It stops no bulk resend.
+type noTopicError struct{ error }
+
+func (e noTopicError) Unwrap() error  { return e.error }
+func (e noTopicError) Wording() error { return e.error }
+
+func (s *Session) planBulkResend(ctx context.Context, p *Plan, group string, resend resendFunc) error {
+	queues, _, err := s.queues(ctx, s.Masters, codec.DLQTopic(group))
+	allLeft := 0
 	for _, q := range queues {
 		if q.MinOffset, err = s.committed(ctx, q, resendMarker); err != nil {
 			return err
 		}
 		size := max(resendChunk, (q.MaxOffset-q.MinOffset)/maxResendSteps)
 		for from := q.MinOffset; from < q.MaxOffset; from += size {
-			chunk := q
+			chunk, step := q, len(p.Steps)
 			chunk.MinOffset, chunk.MaxOffset = from, min(from+size, q.MaxOffset)
 			action := s.textf("resend %d dead letters from offset %d", chunk.MaxOffset-from, from)
-			p.add(q.At.String(), action, func(ctx context.Context) (string, error) {
-				return "", s.resendRange(ctx, chunk, resend)
+			p.add(q.At.String(), action, func(ctx context.Context) (note string, err error) {
+				left, err := s.resendRange(ctx, chunk, group, resend)
+				if allLeft += len(left); len(left) > 0 {
+					note = s.textf("not resent: %s", someOf(left))
+				}
+				if allLeft > 0 && step == len(p.Steps)-1 { // earlier, it would look like a missing broker
+					s.missing(errorf("%d dead letters were not resent; --to-topic --ids resends them once their topic exists", allLeft))
+				}
+				return note, err
 			}).needsEarlier = true
 		}
 	}
 	return err
 }
 
-func (s *Session) resendRange(ctx context.Context, q Queue, resend resendFunc) error {
+// resendRange returns the ids of the dead letters that it has passed without a resend.
+func (s *Session) resendRange(ctx context.Context, q Queue, group string, resend resendFunc) (left []string, _ error) {
 	next := q.MinOffset
 	err := s.Read(ctx, q, Whole, func(m *Message) error {
-		if err := resend(ctx, m); err != nil {
+		err := resend(ctx, m)
+		if _, gone := errors.AsType[noTopicError](err); gone {
+			left = append(left, m.ID)
+			s.warnf("dead letters of topic %q are not resent: %v", originOf(m, group), err)
+		} else if err != nil {
 			return errorf("dead letter %s: %w", m.ID, err)
 		}
 		next = m.Offset + 1
 		return nil
 	})
 	place := body.MessageQueue{Topic: q.Topic, QueueID: q.ID}
-	return cmp.Or(err, s.Commit(context.WithoutCancel(ctx), q.At, resendMarker, place, next))
+	return left, cmp.Or(err, s.Commit(context.WithoutCancel(ctx), q.At, resendMarker, place, next))
 }
 
 // resender chooses the way that reaches the group. Groups that pull and groups that pop read different retry topics.
@@ -179,6 +200,9 @@ func (s *Session) resender(ctx context.Context, a *ResendArgs, views []Answer[*i
 	if a.ToTopic {
 		return func(ctx context.Context, m *Message) error {
 			_, err := s.Republish(ctx, m, originOf(m, a.Group))
+			if _, partial := s.Warnings(); KindOf(err) == NotFound && !partial { // else a silent broker may have the topic
+				return noTopicError{err}
+			}
 			return err
 		}, nil
 	}
@@ -216,6 +240,8 @@ func (s *Session) resender(ctx context.Context, a *ResendArgs, views []Answer[*i
 			Offset: m.Record.PhyOffset, OriginTopic: m.Topic, MaxReconsumeTimes: new(int32(math.MaxInt32))}))
 		if insight.IsUnsupported(err) {
 			return Invalidf("%v cannot resend to a group that pops; %s", m.At, wayOut)
+		} else if client.IsResponse(err, codec.RespTopicNotExist) {
+			return noTopicError{err}
 		}
 		return err
 	}, nil

@@ -107,6 +107,9 @@ func (svc *Service) ResendToPop(group string, at store.PhyOffset) (store.PhyOffs
 	if len(svc.o.Offsets.Offsets(group, topic)) == 0 {
 		return 0, refusal.Newf(codec.RespTopicNotExist, "group %s does not consume the dead letter's topic %q", group, topic)
 	}
+	if at < svc.o.Store.DeletedBefore(topic) {
+		return 0, refusal.Newf(codec.RespTopicNotExist, "topic %s was deleted after this dead letter", topic)
+	}
 	err := svc.o.Pop.Resend(&rec, topic, group)
 	return svc.o.Pop.LastPut(), err
 }

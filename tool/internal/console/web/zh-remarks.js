@@ -186,6 +186,7 @@ export default {
   "Target offset {} not in consume queue range [{}-{}]": '目标位点 {} 不在队列范围 [{}-{}] 之内',
   "no dead letter of group {} is at log offset {}": '日志位点 {1} 处没有消费组 {0} 的死信',
   "group {} does not consume the dead letter's topic {}": '消费组 {} 不消费该死信的主题 {}',
+  "topic {} was deleted after this dead letter": '主题 {} 在该死信产生之后被删除过',
   "{} is a light queue; purge its messages' topic, or delete it": '{} 是轻量队列；请清空其消息所在的主题，或删除它',
   "a slave cannot purge a topic; ask its master": '从节点不能清空主题；请在主节点上操作',
   "the broker or the topic {} is not readable": 'Broker 或主题 {} 不可读',
