@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/shared/insight"
 )
 
 // ResetArgs say where a group is to go on.
@@ -25,12 +27,13 @@ type ResetArgs struct {
 
 // OffsetChange is the effect of a reset on one queue.
 type OffsetChange struct {
-	Broker   string            `json:"broker"`
-	Queue    int32             `json:"queue"`
-	From     codec.QueueOffset `json:"from"`
-	To       codec.QueueOffset `json:"to"`
-	Replayed int64             `json:"replayed"`
-	Skipped  int64             `json:"skipped"`
+	Broker    string            `json:"broker"`
+	Queue     int32             `json:"queue"`
+	LiteTopic string            `json:"liteTopic,omitempty" table:"optional"`
+	From      codec.QueueOffset `json:"from"`
+	To        codec.QueueOffset `json:"to"`
+	Replayed  int64             `json:"replayed"`
+	Skipped   int64             `json:"skipped"`
 }
 
 // latest is the timestamp that stands for the end of a queue.
@@ -112,37 +115,84 @@ func (s *Session) ResetOffsets(ctx context.Context, a *ResetArgs) (*Plan, error)
 		return nil, Invalidf("%d brokers have queue %d; select one", len(queues), *a.Queue)
 	}
 	p := &Plan{Destructive: true}
-	var lite, begun bool
+	known := 0
 	for _, r := range views {
-		lite = lite || r.Value.Config != nil && r.Value.Config.Attributes[group.LiteBindTopic] == a.Topic
-		first := len(p.Offsets)
-		for _, q := range queues {
-			if q.At != r.Broker {
-				continue
-			}
+		own := slices.DeleteFunc(slices.Clone(queues), func(q Queue) bool { return q.At != r.Broker })
+		if known += len(own); len(own) == 0 {
+			continue
+		}
+		var changes []OffsetChange
+		for _, q := range own {
 			change, err := s.previewReset(ctx, a, q, millis)
 			if err != nil {
 				return nil, err
 			}
-			p.Offsets, begun = append(p.Offsets, change), begun || change.From > q.MinOffset
+			changes = append(changes, change)
 		}
-		if changes := p.Offsets[first:]; len(changes) > 0 {
-			action := s.textf("reset group %s in %d queues of %s", a.Group, len(changes), a.Topic)
-			p.add(r.Broker.String(), action, func(ctx context.Context) (string, error) {
-				return "", s.reset(ctx, r.Broker, a, millis, changes)
-			})
+		if c := r.Value.Config; c != nil && c.Attributes[group.LiteBindTopic] == a.Topic {
+			readsParent := slices.ContainsFunc(views, func(v Answer[*insight.Group]) bool { return hasBegun(v.Value, a.Topic) })
+			switch reached, err := s.planLiteReset(ctx, p, r.Broker, a, millis); {
+			case err != nil:
+				return nil, err
+			case !reached && !readsParent:
+				return nil, Invalidf("group %s has its offsets in the lite topics of %s; reset each of them under the name '%s'",
+					a.Group, a.Topic, codec.LiteQueue(a.Topic, "NAME"))
+			case !readsParent:
+				continue
+			}
 		}
+		p.Offsets = append(p.Offsets, changes...)
+		action := s.textf("reset group %s in %d queues of %s", a.Group, len(changes), a.Topic)
+		p.add(r.Broker.String(), action, func(ctx context.Context) (string, error) {
+			return "", s.reset(ctx, r.Broker, a, millis, changes)
+		})
 	}
-	if len(p.Offsets) == 0 {
+	if known == 0 {
 		return nil, notFoundf("no broker has both group %q and topic %q", a.Group, a.Topic)
-	} else if lite && !begun {
-		return nil, Invalidf("group %s has its offsets in the lite topics of %s; reset each of them under the name '%s'",
-			a.Group, a.Topic, codec.LiteQueue(a.Topic, "NAME"))
-	}
-	if left := len(queues) - len(p.Offsets); left > 0 {
+	} else if left := len(queues) - known; left > 0 {
 		s.warnf("%d queues are on brokers that do not know group %s", left, a.Group)
 	}
 	return p, s.requireComplete()
+}
+
+// hasBegun reports whether a group has read the queues of a topic.
+func hasBegun(g *insight.Group, topic string) bool {
+	return slices.ContainsFunc(g.Pulled, func(q insight.PulledQueue) bool { return q.Topic == topic && q.Begun }) ||
+		slices.ContainsFunc(g.Queues, func(q insight.Queue) bool { return q.Topic == topic && q.Committed > 0 })
+}
+
+// planLiteReset adds the step for a group's lite topics at a broker, unless the reset cannot reach them there.
+func (s *Session) planLiteReset(ctx context.Context, p *Plan, b Broker, a *ResetArgs, millis int64) (reached bool, _ error) {
+	if a.Queue != nil {
+		return false, nil
+	}
+	g, err := s.inspect(ctx, b, &insight.GroupHeader{Group: a.Group, ResetTo: &millis})
+	if err != nil || !g.ResetsLite {
+		return false, err
+	}
+	for _, m := range g.LiteReset {
+		_, name, _ := codec.SplitLiteQueue(m.Queue)
+		p.Offsets = append(p.Offsets, a.complete(OffsetChange{Broker: b.Name, LiteTopic: name, From: m.From, To: m.To}))
+	}
+	h := &codec.ResetOffsetRequestHeader{Topic: a.Topic, Group: a.Group, QueueID: -1, Timestamp: millis, IsForce: !a.OnlyBack}
+	action := s.textf("reset group %s in %d lite topics of %s", a.Group, len(g.LiteReset), a.Topic)
+	p.add(b.String(), action, func(ctx context.Context) (string, error) {
+		_, err := s.Call(ctx, b, Request(codec.ReqInvokeBrokerToResetOffset, h))
+		if client.IsResponse(err, codec.RespConsumerNotOnline) { // that concerns the parent's queues, which have their own step
+			err = nil
+		}
+		return "", err
+	})
+	return true, nil
+}
+
+// complete applies OnlyBack, and counts the messages.
+func (a *ResetArgs) complete(c OffsetChange) OffsetChange {
+	if a.OnlyBack {
+		c.To = min(c.To, c.From)
+	}
+	c.Replayed, c.Skipped = int64(max(c.From-c.To, 0)), int64(max(c.To-c.From, 0))
+	return c
 }
 
 func (s *Session) previewReset(ctx context.Context, a *ResetArgs, q Queue, millis int64) (c OffsetChange, err error) {
@@ -156,11 +206,7 @@ func (s *Session) previewReset(ctx context.Context, a *ResetArgs, q Queue, milli
 	if setIf(&c.To, a.ToOffset); c.To < q.MinOffset || c.To > q.MaxOffset {
 		return c, Invalidf("offset %d is not in [%d, %d]", c.To, q.MinOffset, q.MaxOffset)
 	}
-	if a.OnlyBack {
-		c.To = min(c.To, c.From)
-	}
-	c.Replayed, c.Skipped = int64(max(c.From-c.To, 0)), int64(max(c.To-c.From, 0))
-	return c, nil
+	return a.complete(c), nil
 }
 
 // reset sets exactly the previewed offsets where the broker can do that. Others can only send all queues to a time.

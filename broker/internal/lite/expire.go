@@ -91,7 +91,14 @@ func (svc *Service) expireTopics(stop <-chan struct{}) {
 	}
 }
 
+// Keep lets no lite topic expire until release is called. An offset that is set during an expiry could outlive its queue.
+func (svc *Service) Keep() (release func()) {
+	svc.deleting.Lock()
+	return svc.deleting.Unlock
+}
+
 func (svc *Service) expire(candidates []string) error {
+	defer svc.Keep()()
 	svc.expiring.Store(&candidates)
 	defer func() {
 		svc.expiring.Store(nil)

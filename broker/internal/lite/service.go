@@ -21,6 +21,7 @@ import (
 	"skylark/codec"
 	"skylark/config"
 	"skylark/internal/clock"
+	"skylark/internal/slowlock"
 	"skylark/reactor"
 	"skylark/store"
 )
@@ -71,6 +72,7 @@ type Store interface {
 type Service struct {
 	o        Options
 	expiring atomic.Pointer[[]string] // the queues that are being deleted
+	deleting slowlock.Mutex           // is held while they are
 	// When Tick last looked, in steady ms.
 	subscriptionsChecked, topicsChecked int64
 

@@ -5,12 +5,14 @@ import (
 	"math"
 
 	"skylark/broker/conn"
+	"skylark/broker/group"
 	"skylark/broker/hold"
 	"skylark/broker/internal/refusal"
 	"skylark/broker/pop"
 	"skylark/broker/topic"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/shared/insight"
 	"skylark/internal/wording"
 	"skylark/store"
 )
@@ -28,10 +30,21 @@ func (svc *Service) ResetOffsets(h *codec.ResetOffsetRequestHeader) (*Reset, err
 	if t == nil {
 		return nil, refusal.Newf(codec.RespTopicNotExist, "Topic %s does not exist", h.Topic)
 	}
-	if svc.o.Groups.Get(h.Group) == nil {
+	g := svc.o.Groups.Get(h.Group)
+	if g == nil {
 		return nil, refusal.Newf(codec.RespSubscriptionGroupNotExist, "Group %s does not exist", h.Group)
 	}
 	svc.o.ForgetSendBacks(h.Group)
+	if _, _, isLite := codec.SplitLiteQueue(t.Name); isLite || g.LiteParent() == t.Name {
+		defer svc.o.KeepLite()()
+	}
+	if h.QueueID < 0 && g.LiteParent() == t.Name {
+		members := svc.o.Consumers.Get(g.Name)
+		readsParent := len(svc.o.Offsets.Offsets(g.Name, t.Name)) > 0 || members != nil && members.Broadcasting()
+		if reset, err := svc.resetLite(h, g); err != nil || !readsParent {
+			return reset, err
+		}
+	}
 	before, move := svc.o.Offsets.Offsets(h.Group, t.Name), svc.resetInClients
 	if svc.o.StaticQueues.ResetsInBroker(t.Name) {
 		move = svc.resetInBroker
@@ -46,7 +59,37 @@ func (svc *Service) ResetOffsets(h *codec.ResetOffsetRequestHeader) (*Reset, err
 	return reset, svc.o.StaticQueues.PassOnReset(h, before, reset.Offsets)
 }
 
-// resetInBroker moves the group's offsets here, whether it is online or not. isForce has no meaning, as in Java.
+// liteMoves returns where a group stands, and where a time lies, in each lite topic that counts for its lag.
+func (svc *Service) liteMoves(g *group.Group, timestamp int64) (moves []insight.LiteMove) {
+	for _, name := range svc.o.LiteQueues(g) {
+		first := max(svc.o.Store.MinOffset(name, 0), 0)
+		from, _ := svc.o.Offsets.Query(g.Name, name, 0)
+		to := svc.offsetAt(name, 0, timestamp)
+		moves = append(moves, insight.LiteMove{Queue: name, From: max(from, first), To: max(to, first)})
+	}
+	return moves
+}
+
+// maxLiteListed bounds the lite topics in the response to a reset.
+const maxLiteListed = 1000
+
+// resetLite moves a group in its lite topics, which Java leaves out. Their consumers pop, so the broker always does that
+// itself. A lite topic in which nothing changes gets no offset, since that would keep it from expiring.
+func (svc *Service) resetLite(h *codec.ResetOffsetRequestHeader, g *group.Group) (*Reset, error) {
+	table, listed := map[body.MessageQueue]codec.QueueOffset{}, map[body.MessageQueue]codec.QueueOffset{}
+	for _, m := range svc.liteMoves(g, h.Timestamp) {
+		q := svc.o.Self.Queue(m.Queue, 0)
+		if m.To < m.From || m.To > m.From && h.IsForce || m.To == m.From && svc.o.Pop.Lag(m.Queue, g.Name, 0).Inflight > 0 {
+			if table[q] = m.To; len(listed) < maxLiteListed {
+				listed[q] = m.To
+			}
+		}
+	}
+	return &Reset{Offsets: listed}, svc.assign(h, table)
+}
+
+// resetInBroker moves the group's offsets here, whether it is online or not. As in Java, isForce has no meaning, except in
+// the parent of the group's lite topics.
 func (svc *Service) resetInBroker(h *codec.ResetOffsetRequestHeader, t *topic.Topic) (*Reset, error) {
 	table := map[body.MessageQueue]codec.QueueOffset{}
 	if h.QueueID >= 0 {
@@ -56,18 +99,29 @@ func (svc *Service) resetInBroker(h *codec.ResetOffsetRequestHeader, t *topic.To
 		}
 		table[svc.o.Self.Queue(t.Name, h.QueueID)] = at
 	} else {
+		g := svc.o.Groups.Get(h.Group)
 		for id := range t.Config.ReadQueueNums {
-			table[svc.o.Self.Queue(t.Name, id)] = svc.offsetAt(t.Name, id, h.Timestamp)
+			at := svc.offsetAt(t.Name, id, h.Timestamp)
+			if !h.IsForce && g != nil && g.LiteParent() == t.Name {
+				now, _ := svc.o.Offsets.Query(h.Group, t.Name, id)
+				at = min(at, max(now, svc.o.Store.MinOffset(t.Name, id), 0))
+			}
+			table[svc.o.Self.Queue(t.Name, id)] = at
 		}
 	}
+	return &Reset{Offsets: table}, svc.assign(h, table)
+}
+
+// assign sets and saves the offsets of a reset.
+func (svc *Service) assign(h *codec.ResetOffsetRequestHeader, table map[body.MessageQueue]codec.QueueOffset) error {
 	members := svc.o.Consumers.Get(h.Group)
 	if err := svc.o.Resets.CheckRoom(len(table), members); err != nil {
-		return nil, err
+		return err
 	}
 	for q, at := range table {
 		queue := pop.GroupQueue{Topic: q.Topic, Group: h.Group, QueueID: q.QueueID}
 		if err := svc.o.Resets.Assign(queue, at, svc.o.StaticQueues.Behind(queue, at), members); err != nil {
-			return nil, err
+			return err
 		}
 		if svc.o.Offsets.LastPull(h.Group, q.Topic, q.QueueID).Next > at { // those messages are no longer in flight
 			svc.o.Offsets.CommitPull(h.Group, q.Topic, q.QueueID, at)
@@ -76,11 +130,10 @@ func (svc *Service) resetInBroker(h *codec.ResetOffsetRequestHeader, t *topic.To
 		svc.o.Hold.WakeQueue(hold.Key{Topic: q.Topic, QueueID: q.QueueID})
 	}
 	if err := errors.Join(svc.o.Pop.SaveOrder(), svc.o.Resets.Save(), svc.o.Offsets.Save()); err != nil {
-		return nil, err
+		return err
 	}
-	svc.o.Log.Info("offsets reset", "group", h.Group, "topic", t.Name, "queues", len(table), "timestamp",
-		h.Timestamp)
-	return &Reset{Offsets: table}, nil
+	svc.o.Log.Info("offsets reset", "group", h.Group, "topic", h.Topic, "queues", len(table), "timestamp", h.Timestamp)
+	return nil
 }
 
 // resetTarget returns the new offset of a single queue: the one in the request, or else the one at its time.

@@ -53,8 +53,8 @@ func (svc *Service) consumedTopics(group string) []string {
 	return slices.Compact(names)
 }
 
-// leftRetries returns the retry topics in which clustering consumers have left messages to a group that broadcasts. names has
-// the topics of its offsets.
+// leftRetries returns the retry topics in which clustering consumers have left messages to a group that broadcasts.
+// names has the topics of its offsets.
 func (svc *Service) leftRetries(members *conn.Consumers, names []string) []string {
 	group, retry := members.Group, codec.RetryTopic(members.Group)
 	names = slices.DeleteFunc(names, func(name string) bool { return codec.NormalTopicOf(name, group) == name })
@@ -196,6 +196,9 @@ func (svc *Service) InspectGroup(h *insight.GroupHeader) (*insight.Group, error)
 	if configured := svc.o.Groups.Get(h.Group); configured != nil {
 		u := configured.ReceiveLimit.Usage()
 		g.Config, g.Limit, g.Held, g.Waiting = &configured.Config, u.PerSecond, u.Held, u.Waiting
+		if h.ResetTo != nil && configured.LiteParent() != "" {
+			g.LiteReset, g.ResetsLite = svc.liteMoves(configured, *h.ResetTo), true
+		}
 	}
 	expiry, keysLeft, open := svc.Expiries(), maxBlockedKeys, svc.Unacked(h.Group, h.From)
 	later := sync.OnceValue(func() unacked { return svc.Unacked(h.Group, h.From+1) })

@@ -76,6 +76,8 @@ type Options struct {
 	Cluster Replicas
 	// LiteQueues returns the lite topics that a group has to read.
 	LiteQueues func(g *group.Group) []string
+	// KeepLite is lite.Service.Keep.
+	KeepLite func() (release func())
 	// Deleting, if not nil, is told of topics before their queues and offsets go.
 	Deleting func(topics []string)
 	// NewStatic, if not nil, is told of a static topic before its first queues are made.

@@ -1,6 +1,7 @@
 package operations_test
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -180,6 +181,108 @@ func TestRetirementLeavesNoMovedRetryBehind(t *testing.T) {
 				beatFor(11*time.Minute, beat)
 				f.fails("broker retire", retire, "left behind: g (dead letters: 1)")
 			})
+		})
+	}
+}
+
+func TestBulkResendGoesOnAfterLettersWhoseTopicIsGone(t *testing.T) {
+	for _, toTopic := range []bool{false, true} {
+		t.Run(fmt.Sprint("toTopic=", toTopic), func(t *testing.T) {
+			twoBrokers(t, "", func(f *fleet) {
+				for _, topic := range []string{"Gone", "Again"} {
+					f.a.CreateTopic(topic, 1, 6)
+				}
+				kill := func(topic, text string) {
+					Permitted(f, f.a.SendBack("g", LogOffset(f.T, f.a.MustSend(topic, 0, Uniq("id-"+text), text)), -1, nil))
+					Elapse(time.Millisecond)
+					f.a.MustAck(f.a.PopN(topic, 1, time.Hour)[0])
+				}
+				kill("Gone", "lost")
+				var want []string
+				for i := range 120 { // two steps
+					want = append(want, fmt.Sprint(i))
+					kill("T", want[i])
+				}
+				kill("Again", "old")
+				f.a.RemoveTopic("Gone")
+				f.a.RecreateTopic("Again")
+				f.a.PopN("Again", 1, time.Hour)
+
+				params := fmt.Sprint("group=g toTopic=", toTopic)
+				p := f.must("dlq resend", params)
+				_, partial := f.last.Warnings()
+				require.True(f, partial)
+				require.Contains(f, f.warnings(), `topic "Gone"`)
+				require.Contains(f, p.Steps[0].Note, "id-lost")
+				if !toTopic { // the new topic of that name gets no retries of the old one
+					require.Contains(f, p.Steps[1].Note, "id-old")
+				}
+				require.Empty(f, f.must("dlq resend", params).Steps)
+				Elapse(time.Second)
+				var got []string
+				for range 5 {
+					got = append(got, PopTexts(f.a.PopN("T", 32, time.Hour))...)
+				}
+				require.Equal(f, want, got)
+
+				f.fails("dlq resend", params+" ids=id-lost", "Gone")
+				f.a.CreateTopic("Gone", 1, 6)
+				f.must("dlq resend", "group=g toTopic=true ids=id-lost")
+				f.a.RequireQueue("Gone", 0, "lost")
+			})
+		})
+	}
+}
+
+func TestBulkResendStopsAtALetterWhoseBrokerIsDown(t *testing.T) {
+	twoBrokers(t, "", func(f *fleet) {
+		f.b.CreateTopic("AtB", 1, 6)
+		f.a.MustSend(codec.DLQTopic("g"), 0, codec.PropRetryTopic+"\x01AtB", "m")
+		Elapse(time.Second)
+		p, err := f.plan("dlq resend", "group=g toTopic=true")
+		require.NoError(f, err)
+		f.b.HangUpAndStop()
+		require.Error(f, p.Run(f.Context(), nil))
+		f.b = Start(f.T, f.b.Setup)
+		Elapse(time.Second)
+		f.must("dlq resend", "group=g toTopic=true")
+		f.b.RequireQueue("AtB", 0, "m")
+	})
+}
+
+func TestResetOfAParentPreviewsAndMovesItsLiteTopics(t *testing.T) {
+	for _, inBroker := range []string{"true", "false"} {
+		twoBrokers(t, "enableLmq=true\nenableMultiDispatch=true\nuseServerSideResetOffset="+inBroker+"\n", func(f *fleet) {
+			f.a.LimitTopic("P", 1, "+message.type=LITE")
+			Permitted(f, f.a.GroupAttribute("+lite.bind.topic", "P"))
+			for range 3 {
+				for _, name := range []string{"a", "b"} {
+					f.a.MustSend("P", 0, codec.PropLiteTopic+"\x01"+name, "m")
+				}
+				Elapse(time.Hour)
+			}
+			a, b := codec.LiteQueue("P", "a"), codec.LiteQueue("P", "b")
+			f.a.Commit("g", a, 0, 3)
+			reset := func(params string, atA, atB int64, want ...ops.OffsetChange) {
+				f.Helper()
+				require.Equal(f, want, f.must("group reset", "group=g topic=P "+params).Offsets)
+				require.Equal(f, []int64{atA, atB}, []int64{f.a.OffsetOfGroup("g", a, 0), f.a.OffsetOfGroup("g", b, 0)})
+			}
+			change := func(name string, from, to codec.QueueOffset) ops.OffsetChange {
+				return ops.OffsetChange{Broker: "broker-a", LiteTopic: name, From: from, To: to,
+					Replayed: int64(max(from-to, 0)), Skipped: int64(max(to-from, 0))}
+			}
+			reset("to=90m onlyBack=true", 2, -1, change("a", 3, 2), change("b", 0, 0))
+			reset("to=150m", 1, 1, change("a", 2, 1), change("b", 0, 1))
+			reset("to=latest", 3, 3, change("a", 1, 3), change("b", 1, 3))
+			reset("to=earliest", 0, 0, change("a", 3, 0), change("b", 3, 0))
+			reset("to=1m", 3, 3, change("a", 0, 3), change("b", 0, 3))
+
+			f.a.Commit("g", "P", 0, 1) // it reads the parent as an ordinary topic too
+			reset("to=90m onlyBack=true", 2, 2, change("a", 3, 2), change("b", 3, 2), change("", 1, 1))
+			require.EqualValues(f, 1, f.a.OffsetOfGroup("g", "P", 0))
+			reset("to=latest", 3, 3, change("a", 2, 3), change("b", 2, 3), change("", 1, 6))
+			require.EqualValues(f, 6, f.a.OffsetOfGroup("g", "P", 0))
 		})
 	}
 }

@@ -191,7 +191,7 @@ func TestChangesThatCannotReachALiteGroupAreRefused(t *testing.T) {
 		Permitted(f, f.a.SendBack("g", at, -1, nil))
 		Elapse(time.Second)
 		f.a.Commit("g", queue, 0, 1)
-		f.fails("group reset", "group=g topic=P to=earliest", "%LMQ%$P$NAME")
+		f.fails("group reset", "group=g topic=P queue=0 to=earliest", "%LMQ%$P$NAME")
 		f.must("group reset", "group=g topic="+queue+" to=earliest")
 		require.Zero(f, f.a.OffsetOfGroup("g", queue, 0))
 		f.fails("dlq resend", "group=g", "resend to the topic instead")

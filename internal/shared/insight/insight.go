@@ -31,6 +31,8 @@ type GroupHeader struct {
 	Group string `ext:"group,required"`
 	// From is the lowest offset that counts for Queue.FirstUnacked.
 	From codec.QueueOffset `ext:"from"`
+	// ResetTo asks for Group.LiteReset. It is the timestamp of a reset.
+	ResetTo *int64 `ext:"resetTo"`
 }
 
 // Group is the response to SKYLARK_INSPECT_GROUP.
@@ -41,6 +43,9 @@ type Group struct {
 	Hidden []Queue `json:"hidden,omitempty"`
 	// Pulled are the queues of the other topics in which the group has offsets, or has pulled since the broker started.
 	Pulled []PulledQueue `json:"pulled,omitempty"`
+	// LiteReset is what a reset of the parent topic would do. ResetsLite is false if resets do not reach lite topics here.
+	LiteReset  []LiteMove `json:"liteReset,omitempty"`
+	ResetsLite bool       `json:"resetsLite,omitempty"`
 	// Subscriptions are by topic. An offline group keeps those of its last pulls until the broker restarts.
 	Subscriptions map[string]Subscription `json:"subscriptions"`
 	// Variants are the filters of the members and of the recent pops, for each topic in which they differ.
@@ -58,6 +63,13 @@ type Group struct {
 	Limit   int64 `json:"limit,omitempty"`
 	Held    int64 `json:"held,omitempty"`
 	Waiting bool  `json:"waiting,omitempty"`
+}
+
+// LiteMove is the effect of a reset on the light queue of a lite topic.
+type LiteMove struct {
+	Queue string            `json:"queue"`
+	From  codec.QueueOffset `json:"from"`
+	To    codec.QueueOffset `json:"to"`
 }
 
 // PulledQueue is how far a group has come in a queue: to its commit, or else to the offset of its last pull.

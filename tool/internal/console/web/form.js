@@ -85,7 +85,7 @@ function planView(plan) {
     plan.queues && card('', pagedTable(mirrorQueueColumns)(plan.queues)),
     plan.offsets && notice('info', t('{0} messages will be delivered again, and {1} skipped.', sum('replayed'), sum('skipped'))),
     plan.offsets && card('', pagedTable([
-      [t('Broker'), o => o.broker], [t('Queue'), o => o.queue, 'number'],
+      [t('Broker'), o => o.broker], [t('Queue'), o => o.liteTopic ?? o.queue, 'number'],
       [t('Offset'), o => `${count(o.from)} → ${count(o.to)}`, 'number'],
       [t('Delivered again'), o => count(o.replayed), 'number'], [t('Skipped'), o => count(o.skipped), 'number'],
     ])(plan.offsets)),

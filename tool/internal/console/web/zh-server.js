@@ -112,6 +112,7 @@ export default {
   "an offset needs a queue": '指定位点时必须指定队列',
   "{} brokers have queue {}; select one": '{} 个 Broker 都有队列 {}；请选择一个',
   "reset group {} in {} queues of {}": '重置消费组 {0} 在 {2} 的 {1} 个队列中的位点',
+  "reset group {} in {} lite topics of {}": '重置消费组 {0} 在 {2} 的 {1} 个轻量主题中的位点',
   "no broker has both group {} and topic {}": '没有 Broker 同时有消费组 {} 和主题 {}',
   "group {} has its offsets in the lite topics of {}; reset each of them under the name '{}'":
     "消费组 {} 的位点在 {} 的轻量主题中；请按名称 '{}' 逐个重置",
@@ -138,6 +139,10 @@ export default {
   "group {} has no retry queue; {}": '消费组 {} 没有重试队列；{}',
   "the ordered group {} reads no retries; {}": '顺序消费组 {} 不读取重试消息；{}',
   "group {} broadcasts, and reads no retries; {}": '消费组 {} 使用广播模式，不读取重试消息；{}',
+  "not resent: {}": '未重发：{}',
+  "dead letters of topic {} are not resent: {}": '主题 {} 的死信未重发：{}',
+  "{} dead letters were not resent; --to-topic --ids resends them once their topic exists":
+    '{} 条死信未重发；其主题存在后，可用 --to-topic --ids 重发',
   "no member of {} has read its retry topic yet; only remoting push consumers do": '{} 还没有成员读取过其重试主题；只有 Remoting 的 Push 消费者会读取',
   "{} cannot resend to a group that pops; {}": '{} 不能向 POP 消费组重发；{}',
   "{} cannot list its {}{}": '{} 无法列出 {}{}',
