@@ -121,7 +121,8 @@ func (t *Table) ResumeNumbering(dispatched func() codec.PhyOffset) (err error) {
 			_, end := cq.Bounds()
 			cq.Next.Set(end)
 		}
-		err = t.numberOn(dispatched())
+		t.inheritedFrom, t.inheritedTo = dispatched(), t.cl.WroteEnd()
+		err = t.numberOn(t.inheritedFrom)
 	})
 	return err
 }
@@ -134,24 +135,27 @@ func (t *Table) numberOn(from codec.PhyOffset) (err error) {
 		if !d.Consumable() {
 			return nil
 		}
-		t.numberBehind(d, d.Topic, d.QueueID, int64(d.QueueOffset)+int64(record.InnerCount(d.Properties)))
+		t.numberBehind(d, d.Topic, d.QueueID, int64(d.QueueOffset), int64(record.InnerCount(d.Properties)))
 		if t.o.LightDispatch() {
 			for l := d.LightEntries(); l.Next(); {
-				t.numberBehind(d, l.Name, record.LightQueueID, l.Offset+1)
+				t.numberBehind(d, l.Name, record.LightQueueID, l.Offset, 1)
 			}
 		}
 		return nil
 	})
 }
 
-// numberBehind makes next the least offset of the next message of a queue.
-func (t *Table) numberBehind(d *record.Dispatch, topic []byte, queueID int32, next int64) {
+// numberBehind has a queue go on behind the count offsets that a record takes from q on.
+func (t *Table) numberBehind(d *record.Dispatch, topic []byte, queueID int32, q, count int64) {
 	before, deleted := t.deleted.all()[string(topic)]
 	if deleted && d.PhyOffset < before || !base.IsTopicDirName(string(topic)) || queueID < 0 {
 		return
 	}
 	cq := t.findOrCreate(string(topic), queueID)
-	cq.Next.Set(max(next, cq.Next.Load()))
+	if q == 0 { // the queue may still have the entries of a deleted topic, which this record will replace
+		cq.Next.Set(0)
+	}
+	cq.Next.Set(max(q+count, cq.Next.Load()))
 }
 
 func (t *Table) StartAt(k base.QueueKey, next int64, asOf codec.PhyOffset) error {

@@ -3,6 +3,7 @@ package queuetable
 import (
 	"errors"
 	"maps"
+	"slices"
 	"strings"
 	"sync/atomic"
 
@@ -64,17 +65,21 @@ func (t *Table) detachBefore(topic string, end codec.PhyOffset) (whole bool, err
 	}
 	var old []*Queue
 	t.cl.StopPuts(func() {
-		undispatched := false // a master has records of these queues that are not confirmed yet
+		// A master may have records of these queues that are not confirmed yet. Those that it has inherited begin at offset 0,
+		// so they can end just where the old queue does.
+		undispatched := max(end, t.inheritedFrom) < t.inheritedTo
 		for _, cq := range tq.list() {
 			if _, next := cq.Bounds(); cq.maxPhy.Load() <= int64(end) {
-				undispatched = undispatched || !t.cl.Following() && cq.Next.Load() != next
+				undispatched = undispatched || cq.Next.Load() != next
 				cq.Next.Set(0)
 				old = append(old, cq)
 			}
 		}
-		if undispatched {
-			err = t.numberOn(end)
-		} else if whole = len(old) == len(tq.list()); whole {
+		if undispatched && len(old) > 0 && !t.cl.Following() {
+			err = t.numberOn(max(end, t.inheritedFrom))
+		}
+		numbered := slices.ContainsFunc(old, func(cq *Queue) bool { return cq.Next.Load() > 0 })
+		if whole = err == nil && !numbered && len(old) == len(tq.list()); whole {
 			t.forget(topic)
 		}
 	})

@@ -54,6 +54,8 @@ type Table struct {
 	newStrips      atomic.Int64 // since the last FlushAll
 
 	deleted deletedTopics
+	// The part of the log that had no entries at the last ResumeNumbering; guarded by writeMu.
+	inheritedFrom, inheritedTo codec.PhyOffset
 	// lightTopics is the number of light queues (see putLight).
 	lightTopics atomic.Int64
 	// markedBatch are the topics whose queues the marks know as of the kind BatchCQ; set by load.
