@@ -81,6 +81,7 @@ func (w *world) age(master *machine) {
 	if w.broadcast {
 		w.audience.audit(master)
 	}
+	w.finishOptional(master)
 	w.agedTo = w.rollLog(master)
 	w.auditQueues(master)              // for the repeats that have arrived meanwhile
 	w.sent, w.producer.last = nil, nil // no producer repeats a send after the retention of the log

@@ -158,6 +158,28 @@ func (w *world) killWithLateLog() {
 	w.pass(w.someTime())
 }
 
+// strikeWhen waits for some background work of a master whose log is late, and then stops or kills it. The clients rest until
+// then, but for meanwhile.
+func (w *world) strikeWhen(master *machine, what string, meanwhile func(), begun func() bool) {
+	w.delayLog(master, lateLog)
+	for i, end := 0, time.Now().Add(moveTime); !begun(); i++ {
+		if time.Now().After(end) {
+			w.fatalf("no progress: waited %v until %s", moveTime, what)
+		}
+		if elapse(lateLog); i%16 == 0 {
+			meanwhile()
+		}
+	}
+	w.note("%s", what)
+	w.startClients()
+	elapse(w.upTo(pick(w.rnd, lateLog, 4*lateLog)))
+	pick(w.rnd, master.kill, master.kill, master.stop)()
+	if w.rnd.IntN(3) == 0 {
+		master.start()
+	}
+	w.pass(w.someTime())
+}
+
 // perhapsRest sometimes stops the clients, so that nothing overwrites what they were told just before a
 // fault.
 func (w *world) perhapsRest() {

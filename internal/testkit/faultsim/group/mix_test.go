@@ -24,6 +24,8 @@ type mix struct {
 	orderByKey bool // a group orders by key, changes its scope and is reset
 	broadcast  bool // a group broadcasts and is reset
 	growth     bool // a topic gets more queues while its consumers are stopped
+	switching  bool // a group with retries changes its kind of consumer
+	liteTopics bool
 }
 
 // drawMix decides each feature on its own, so that all combinations occur.
@@ -46,6 +48,8 @@ func drawMix(seed uint64) (m mix, settings string, controllers int) {
 	if chance(30) {
 		controllers = 1
 	}
-	return mix{limited: chance(20), compaction: chance(70), reserve: chance(70), byteLimit: chance(40),
-		retirement: chance(30), orderByKey: chance(60), broadcast: chance(60), growth: chance(50)}, settings, controllers
+	m = mix{limited: chance(20), compaction: chance(70), reserve: chance(70), byteLimit: chance(40),
+		retirement: chance(30), orderByKey: chance(60), broadcast: chance(60), growth: chance(50),
+		switching: chance(35), liteTopics: chance(40)}
+	return m, settings, controllers
 }

@@ -28,6 +28,8 @@ type world struct {
 	keyed         *keyedConsumer
 	audience      *audience
 	grower        *grower
+	switcher      *switcher
+	lite          *liteConsumer
 	locker        *locker
 	administrator *administrator
 	workloads     []workload
@@ -58,6 +60,9 @@ func TestSeeds(t *testing.T) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			mix, settings, controllers := drawMix(seed)
+			if mix.liteTopics {
+				settings += liteSettings
+			}
 			runSeed(t, seed, controllers, settings, func(r *rig) {
 				w := newWorld(r)
 				w.mix = mix
@@ -113,6 +118,14 @@ func (w *world) setUp() {
 	if w.growth {
 		w.grower = newGrower(w.rig, master)
 		w.workloads = append(w.workloads, workload{w.grower.session, w.grower.step})
+	}
+	if w.switching {
+		w.switcher = newSwitcher(w.rig, master)
+		w.workloads = append(w.workloads, workload{w.switcher.session, w.switcher.step})
+	}
+	if w.liteTopics {
+		w.lite = newLiteConsumer(w.rig, master)
+		w.workloads = append(w.workloads, workload{w.lite.session, w.lite.step})
 	}
 	if w.has(guarded) {
 		w.must(master, putUser(codec.ReqAuthCreateUser, policyUser, "hush-reader"))
@@ -171,6 +184,10 @@ func (w *world) chooseFaults() func() {
 		return pick(w.rnd, w.tierLosesObjects, w.tierLosesObjects, w.forgetTierSettings)
 	case n >= 29:
 		return w.killWithLateLog
+	case n%3 == 0 && w.switching:
+		return w.strikeMovingRetries
+	case n%3 == 1 && w.liteTopics:
+		return w.strikeExpiringLiteTopics
 	}
 	return w.mixedFaults
 }
@@ -200,10 +217,21 @@ func (w *world) finish() {
 	if w.growth {
 		w.grower.finish(master)
 	}
+	w.finishOptional(master)
 	w.expectIdle(master, 11*time.Second, w.producer.serveChecks)
 	w.drain(master) // nothing that was acknowledged has come again meanwhile
 	w.audit(master)
 	w.expectEqualReplicas(master)
+}
+
+// finishOptional lets the consumers of lite topics and of moving retries get all that they are owed.
+func (w *world) finishOptional(master *machine) {
+	if w.liteTopics {
+		w.lite.finish(master)
+	}
+	if w.switching {
+		w.switcher.finish(master)
+	}
 }
 
 func (w *world) startClients() {
