@@ -42,7 +42,8 @@ func (c *StaticCluster) tell(b *Instance, items []body.LogicQueueMappingItem) {
 	c.t.Helper()
 	req := StaticRequest(c.t, "T", c.epoch, 0, func(h *codec.CreateTopicRequestHeader, d *body.TopicQueueMappingDetail) {
 		if d.BrokerName, d.TotalQueues = b.Options.Config.Broker().BrokerName, 2; items != nil {
-			d.HostedQueues[1], h.ReadQueueNums, h.WriteQueueNums = items, 4, 4
+			queues := max(4, int32(c.epoch)+2) // each move takes a new one
+			d.HostedQueues[1], h.ReadQueueNums, h.WriteQueueNums = items, queues, queues
 		}
 	})
 	Permitted(c.t, b.Do(req))

@@ -1,0 +1,263 @@
+package operations_test
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	. "skylark/broker/internal/brokertest"
+	"skylark/codec"
+)
+
+// resetRunningPulls lets a pull consumer keep its position through a reset. Without it the consumer is stopped first, as the
+// manual asks, since it may go back only as far as a move.
+const resetRunningPulls = false
+
+const staticInvisible = 20 * time.Second
+
+// logical is what staticModel knows of a message.
+type logical struct {
+	name, key string
+	millis    int64 // when it was sent
+	done      bool
+	pulled    bool // only a commit says that it is done
+	retried   bool // it may return through a retry topic, in any order
+	repeats   bool // it may come although it is done
+}
+
+// staticModel follows the group g in a logical queue that moves between two brokers.
+type staticModel struct {
+	*testing.T
+	c       *StaticCluster
+	rnd     *rand.Rand
+	ordered bool
+	moves   int
+	sent    []*logical
+	held    [2][]Popped       // by broker
+	next    codec.QueueOffset // of the pull consumer, or -1 if none runs
+	story   []string
+}
+
+// TestSequencesOfStaticMoves checks that every message arrives, in the order of its key, and that none returns after its ack
+// unless the group is reset.
+func TestSequencesOfStaticMoves(t *testing.T) {
+	seeds := uint64(300)
+	if testing.Short() || RaceEnabled {
+		seeds = 10
+	}
+	for seed := range seeds {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			twoBrokers(t, "initPopOffsetByCheckMsgInMem=false\n", func(f *fleet) {
+				m := &staticModel{T: f.T, c: StaticClusterOf(f.T, f.a, f.b), rnd: rand.New(rand.NewPCG(seed, 0)),
+					ordered: seed%3 > 0, next: -1}
+				m.run()
+			})
+		})
+	}
+}
+
+func (m *staticModel) run() {
+	m.step("scope")
+	m.c.A.Commit("g", "T", 1, 0)
+	Elapse(11 * time.Second) // until it is saved
+	names := strings.Fields("send send move pop pop ack")
+	for rare := strings.Fields("pull pull pull ack reset reset scope restart kill pause expire"); len(names) < 11; {
+		names = append(names, rare[m.rnd.IntN(len(rare))])
+	}
+	for range 30 {
+		m.step(names[m.rnd.IntN(len(names))])
+	}
+	m.drain()
+}
+
+func (m *staticModel) tell(what ...any) { m.story = append(m.story, fmt.Sprint(what...)) }
+
+func (m *staticModel) check(ok bool, format string, args ...any) {
+	if m.Helper(); !ok {
+		m.Fatalf("%s; ordered: %t %s", fmt.Sprintf(format, args...), m.ordered, m.story)
+	}
+}
+
+func (m *staticModel) broker(i int) *Instance { return []*Instance{m.c.A, m.c.B}[i%2] }
+
+func (m *staticModel) step(name string) {
+	m.tell("\n", name)
+	switch i, leader := m.rnd.IntN(2), m.broker(m.moves); name {
+	case "send":
+		for range 1 + m.rnd.IntN(4) {
+			msg := &logical{key: string(rune('a' + m.rnd.IntN(3))), millis: time.Now().UnixMilli()}
+			msg.name, m.sent = fmt.Sprint(msg.key, len(m.sent)), append(m.sent, msg)
+			m.tell(msg.name, "@", leader.MustSend("T", 1, codec.PropShardingKey+"\x01"+msg.key, msg.name).Get("queueOffset"))
+			Elapse(10 * time.Millisecond)
+		}
+	case "move":
+		m.moves++
+		m.c.BeginMove(leader, m.broker(m.moves))
+		if i == 0 {
+			m.step([]string{"send", "pop", "restart", "kill"}[m.rnd.IntN(4)])
+			m.tell("\nplace")
+		}
+		m.c.Place(m.broker(m.moves), int64(m.moves)*1000)
+	case "pop":
+		for range m.pop(i, 1+m.rnd.IntN(4)) {
+			if m.rnd.IntN(3) > 0 {
+				m.ack(i)
+			}
+		}
+	case "ack":
+		m.ack(0)
+		m.ack(1)
+	case "pull":
+		m.pull(1 + m.rnd.IntN(5))
+	case "reset":
+		m.reset(m.rnd.IntN(len(m.sent)+1), i)
+	case "scope":
+		m.tell(i)
+		m.c.A.SetOrderScope([]string{"queue", "key"}[i])
+		m.c.B.SetOrderScope([]string{"queue", "key"}[i])
+	case "restart", "kill":
+		m.tell("AB"[i : i+1])
+		b := []**Instance{&m.c.A, &m.c.B}[i]
+		if name == "restart" {
+			*b = (*b).Restart()
+		} else {
+			*b = (*b).Kill()
+			for _, msg := range m.sent {
+				msg.repeats = msg.repeats || msg.pulled
+			}
+		}
+		Elapse(2 * time.Second) // until the other has its new address
+	case "pause":
+		Elapse(time.Duration(m.rnd.IntN(6000)) * time.Millisecond)
+	case "expire":
+		Elapse(staticInvisible + 2*time.Second)
+	}
+	Elapse(10 * time.Millisecond)
+}
+
+// reset goes to the time of a message, at one broker after the other. Open messages of unordered pops still return.
+func (m *staticModel) reset(to, first int) {
+	m.tell(to)
+	millis := time.Now().UnixMilli()
+	for i, msg := range m.sent {
+		msg.repeats = msg.retried && (msg.repeats || !msg.done)
+		if msg.done, msg.pulled = i < to, false; i == to {
+			millis = msg.millis
+		}
+	}
+	for i := range 2 {
+		m.broker(first+i).MustCall(codec.ReqInvokeBrokerToResetOffset,
+			&codec.ResetOffsetRequestHeader{Group: "g", Topic: "T", QueueID: -1, Timestamp: millis}, nil)
+	}
+	if m.held = [2][]Popped{}; !resetRunningPulls {
+		m.next = -1
+	}
+}
+
+// arrived checks a message that follows some others in a response.
+func (m *staticModel) arrived(name string, before []string, inOrder bool) *logical {
+	m.tell(name)
+	at, _ := strconv.Atoi(name[1:])
+	msg := m.sent[at]
+	m.check(!msg.done || msg.repeats, "done, but returns: %s", name)
+	for i, other := range m.sent {
+		if inOrder && other.key == msg.key && i > at {
+			other.repeats = other.repeats || other.done
+		} else if inOrder && other.key == msg.key && i < at && !other.done && !other.retried {
+			m.check(slices.Contains(before, other.name), "out of order: %s before %s", name, other.name)
+		}
+	}
+	return msg
+}
+
+// pull consumes and commits up to most messages, and returns their number. The acks beyond the group's offset are unknown to
+// a pull consumer.
+func (m *staticModel) pull(most int) (count int) {
+	leader := m.broker(m.moves)
+	if m.next < 0 {
+		at, err := strconv.Atoi(leader.MustCall(codec.ReqQueryConsumerOffset,
+			&codec.QueryConsumerOffsetRequestHeader{ConsumerGroup: "g", Topic: "T", QueueID: 1}, nil).Get("offset"))
+		require.NoError(m, err)
+		m.next = codec.QueueOffset(at)
+		m.tell("from ", at)
+		open := false
+		for _, msg := range m.sent {
+			msg.repeats = msg.repeats || open && msg.done
+			open = open || !msg.retried && (!msg.done || msg.repeats)
+		}
+	}
+	if m.ordered {
+		m.held = [2][]Popped{}
+	}
+	for count < most {
+		answer, h := leader.Pulled(leader.Do(PullWith("g", "T", 1, m.next, func(h *codec.PullMessageHeader) { h.MaxMsgNums = 1 })))
+		if answer.Code == codec.RespPullNotFound {
+			break
+		}
+		m.check(slices.Contains([]int{codec.RespSuccess, codec.RespPullRetryImmediately, codec.RespPullOffsetMoved}, answer.Code),
+			"pull refused: %s", answer.Remark)
+		m.next = h.NextBeginOffset
+		for _, name := range Bodies(m, answer) {
+			msg := m.arrived(name, nil, true)
+			msg.repeats = msg.repeats || msg.retried
+			msg.done, msg.pulled, count = true, true, count+1
+			leader.Commit("g", "T", 1, m.next)
+		}
+	}
+	return count
+}
+
+// pop takes the place of the pull consumer.
+func (m *staticModel) pop(i, most int) int {
+	m.tell("AB"[i:i+1], ":")
+	b := m.broker(i)
+	got, _ := PopAnswer(m, b.Do(PopRequest("T", -1, most, staticInvisible, 1500*time.Millisecond,
+		func(h *codec.PopMessageRequestHeader) { h.Order, h.InitMode = m.ordered, codec.ConsumeInitModeMax })))
+	for n, p := range got {
+		msg := m.arrived(p.Body, PopTexts(got[:n]), m.ordered)
+		msg.retried, p.Receipt.Broker = !m.ordered, b.Options.Config.Broker().BrokerName
+		m.held[i] = append(m.held[i], p)
+	}
+	m.next = -1
+	return len(got)
+}
+
+// ack acknowledges the oldest held message of some key.
+func (m *staticModel) ack(i int) {
+	if len(m.held[i]) == 0 {
+		return
+	}
+	key := m.held[i][m.rnd.IntN(len(m.held[i]))].Body[0]
+	n := slices.IndexFunc(m.held[i], func(p Popped) bool { return p.Body[0] == key })
+	p := m.held[i][n]
+	if m.held[i] = slices.Delete(m.held[i], n, n+1); m.broker(i).Ack(p).Code == codec.RespSuccess {
+		m.tell("+", p.Body)
+		at, _ := strconv.Atoi(p.Body[1:])
+		m.sent[at].done = true
+	}
+}
+
+// drain ends with pops if the group may have retries, since its pull consumer reads no retry topic.
+func (m *staticModel) drain() {
+	m.tell("\ndrain")
+	m.step("expire")
+	pulls := m.rnd.IntN(2) == 0
+	if m.held = [2][]Popped{}; pulls {
+		m.pull(1000)
+	}
+	for (!pulls || !m.ordered) && m.pop(0, 32)+m.pop(1, 32)+m.pop(0, 32) > 0 {
+		for len(m.held[0])+len(m.held[1]) > 0 {
+			m.step("ack")
+		}
+	}
+	for _, msg := range m.sent {
+		m.check(msg.done, "lost: %s", msg.name)
+	}
+	m.check(m.c.A.LagOf("g")+m.c.B.LagOf("g") == 0, "lag remains: %d and %d", m.c.A.LagOf("g"), m.c.B.LagOf("g"))
+}
