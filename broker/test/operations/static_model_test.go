@@ -196,7 +196,8 @@ func (m *staticModel) pull(most int) (count int) {
 		m.held = [2][]Popped{}
 	}
 	for count < most {
-		answer, h := leader.Pulled(leader.Do(PullWith("g", "T", 1, m.next, func(h *codec.PullMessageHeader) { h.MaxMsgNums = 1 })))
+		req := PullWith("g", "T", 1, m.next, func(h *codec.PullMessageHeader) { h.MaxMsgNums = 1 })
+		answer, h := leader.Pulled(leader.Do(req))
 		if answer.Code == codec.RespPullNotFound {
 			break
 		}

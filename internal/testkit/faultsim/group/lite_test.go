@@ -77,8 +77,8 @@ func (c *liteConsumer) step() {
 
 func (c *liteConsumer) subscribe(member string, action body.LiteAction, names ...string) {
 	change := &body.LiteSubscription{Action: action, ClientID: member, Group: liteGroup, Topic: liteParent, LiteTopicSet: names}
-	c.call(request(codec.ReqLiteSubscriptionCtl, nil,
-		&body.LiteSubscriptionCtlRequestBody{SubscriptionSet: []*body.LiteSubscription{change}}), fmt.Sprint(member, action, names))
+	content := &body.LiteSubscriptionCtlRequestBody{SubscriptionSet: []*body.LiteSubscription{change}}
+	c.call(request(codec.ReqLiteSubscriptionCtl, nil, content), fmt.Sprintf("%s: %s %s", member, action, names))
 }
 
 func (c *liteConsumer) send(name string) {
@@ -156,8 +156,8 @@ func (c *liteConsumer) check(name string, d delivery, before []delivery) {
 }
 
 func (c *liteConsumer) acknowledge(name string, d delivery) bool {
-	ok := succeeded(c.call(request(codec.ReqAckMessage, &codec.AckMessageRequestHeader{ConsumerGroup: liteGroup, Topic: liteParent,
-		LiteTopic: name, Offset: d.receipt.Offset, ExtraInfo: d.receipt.String()}, nil), "ack "+d.body))
+	ok := succeeded(c.call(request(codec.ReqAckMessage, &codec.AckMessageRequestHeader{ConsumerGroup: liteGroup,
+		Topic: liteParent, LiteTopic: name, Offset: d.receipt.Offset, ExtraInfo: d.receipt.String()}, nil), "ack "+d.body))
 	for _, m := range c.topics[name].sent {
 		if m.body == d.body {
 			m.ackSent, m.confirmed = true, ok

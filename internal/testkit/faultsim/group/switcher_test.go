@@ -143,7 +143,9 @@ func (s *switcher) pull(name string, failing int) {
 	}
 	to := slot{name, 0, got[len(got)-1].at.offset + 1}
 	answer = s.call(commit(switchingPops.group, to), fmt.Sprint("commit ", to))
-	s.lateCommit = s.lateCommit || answer == nil
+	if s.lateCommit = s.lateCommit || answer == nil; !succeeded(answer) {
+		delete(s.next, name) // it begins again at the group's offset
+	}
 	for _, d := range got { // the retries of a lite pull consumer lie before its offset, and a later commit finishes them
 		s.confirmed[d.phyOffset] = succeeded(answer) && answer.Remark == "" && d.at.offset >= from.offset
 	}
