@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"testing"
 	"time"
 
 	"skylark/codec"
@@ -215,5 +216,21 @@ func (w *world) strikeMovingRetries() {
 			rec := sure(codec.ParseRecord(data, false))
 			return int64(rec.PhyOffset) >= seen && string(rec.Topic) == target
 		})
+	})
+}
+
+// A response with retries leaves a lite pull consumer one before its offset, and only its broker knows why.
+func TestFailoverRepeatsNoMessageBeforeTheRetriesOfALitePull(t *testing.T) {
+	t.Parallel()
+	singleRun(t, majority+syncFlush, func(r *rig, master *machine) {
+		s := newSwitcher(r, master)
+		s.become(popping)
+		for _, failing := range []int{100, 0} {
+			s.send()
+			s.consume(failing)
+		}
+		s.become(litePulling)
+		r.await("the retry arrives", func() bool { s.consume(0); return len(s.owed) == 0 })
+		s.finish(r.failOver(master))
 	})
 }
