@@ -42,7 +42,8 @@ type ReviveService struct {
 	// returning has an element while messages are returned and the log does not say so yet.
 	returning     chan struct{}
 	swept, turned time.Time
-	behind        atomic.Int64 // ms
+	sweptAt       codec.PhyOffset // the end of the log at the last sweep
+	behind        atomic.Int64    // ms
 	passed        reviveOffsets
 }
 
@@ -69,7 +70,10 @@ func (r *ReviveService) turn() {
 	s.following.Unlock()
 	if now.Sub(r.swept) >= sweepInterval {
 		r.swept = now
-		s.sweep()
+		if _, confirmed := s.logBounds(); confirmed >= r.sweptAt { // else Pops must go on telling of unconfirmed pops
+			r.sweptAt = s.o.Store.MaxPhyOffset()
+			s.sweep()
+		}
 		t.each(func(d *deliveries) { s.dropDeleted(d); d.removeIfEmpty() })
 	}
 	if !t.serving.Load() {

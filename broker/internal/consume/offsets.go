@@ -165,6 +165,15 @@ func (svc *Service) QueryOffset(h *codec.QueryConsumerOffsetRequestHeader) (code
 	}
 }
 
+// PoppedUpTo returns the end of the log that must be confirmed before a pull consumer learns its group's offset in a queue, or
+// 0. A pop moves that offset at once. If a failover undid the pop, the consumer would still go on from there.
+func (svc *Service) PoppedUpTo(group, topic string, queueID int32) codec.PhyOffset {
+	if !svc.o.Pop.Pops(topic, group, queueID) {
+		return 0
+	}
+	return svc.o.Pop.LastPut()
+}
+
 // newQueue reports whether a group without an offset in a queue must start at its first message: the queue never had one, or
 // got it after the group began to consume the topic. Told "no offset", the client would skip to the end.
 func (svc *Service) newQueue(groupName, topicName string, queueID int32) (first codec.QueueOffset, ok bool) {

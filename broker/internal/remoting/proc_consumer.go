@@ -80,11 +80,20 @@ func (p *consumerProcessor) offset(r *rpc.Request, h *codec.QueryConsumerOffsetR
 		if err == nil && p.static.IsLocal(q.Head) {
 			p.consume.NoteResume(c, h.ConsumerGroup, h.Topic, q.Head.QueueID)
 		}
+		for _, s := range q.Segments {
+			if end := p.consume.PoppedUpTo(h.ConsumerGroup, h.Topic, s.QueueID); err == nil && end > 0 && p.static.IsLocal(s) {
+				err = p.durable.Wait(end)
+			}
+		}
 		return answer(at, err)
 	}); ok {
 		return resp
 	}
-	return answer(query(h))
+	resp := answer(query(h))
+	if end := p.consume.PoppedUpTo(h.ConsumerGroup, h.Topic, h.QueueID); end > 0 && resp.code == codec.RespSuccess {
+		return whenConfirmed(r, p.durable, end, resp)
+	}
+	return resp
 }
 
 func (p *consumerProcessor) setMode(r *rpc.Request, q *body.SetMessageRequestModeRequestBody) response {
