@@ -89,9 +89,7 @@ func (svc *Service) ConsumerOffset(q *statictopic.Queue, h codec.QueryConsumerOf
 			if !behind {
 				return s.Start(), err
 			}
-			svc.mu.Lock()
-			defer svc.mu.Unlock()
-			delete(svc.aligned, reader{q.Head, h.ConsumerGroup})
+			svc.realign(q, h.ConsumerGroup)
 			return at, nil
 		}
 	}
@@ -168,6 +166,13 @@ func (svc *Service) Commit(q *statictopic.Queue, h codec.UpdateConsumerOffsetReq
 		}
 	}
 	return nil
+}
+
+// realign has a group's next commit update all segments, whichever the last one was in.
+func (svc *Service) realign(q *statictopic.Queue, group string) {
+	svc.mu.Lock()
+	defer svc.mu.Unlock()
+	delete(svc.aligned, reader{q.Head, group})
 }
 
 // enters notes the segment of a group's commit, and reports whether that of the last one is another or unknown.

@@ -73,6 +73,7 @@ func (svc *Service) Behind(physical pop.GroupQueue, at codec.QueueOffset) codec.
 	}
 	// A broker that does not answer has not been reset either. When it is, it passes the reset on.
 	if logical, behind, _ := svc.unfinished(q, len(q.Segments)-1, physical.Group, false); behind {
+		svc.realign(q, physical.Group)
 		return q.Head.Start() - logical
 	}
 	return 0

@@ -162,3 +162,16 @@ func TestResetThatOnlyGoesBackSkipsNothingAfterAMove(t *testing.T) {
 		require.Equal(f, []string{"b", "c", "d"}, resume(f.T, c.B))
 	})
 }
+
+func TestReplayAcrossAMoveLeavesNoLag(t *testing.T) {
+	afterAMove(t, func(f *fleet, c *StaticCluster) {
+		m := runConsumer(c.B, "one", body.Clustering, 1)
+		m.read()
+		m.autoCommit(m.at)
+		resetBoth(c, 0)
+		c.Send(c.B, "e")
+		require.Equal(f, []string{"a", "b", "c", "d", "e"}, m.read())
+		m.autoCommit(m.at)
+		require.Zero(f, c.A.LagOf("g")+c.B.LagOf("g"))
+	})
+}
