@@ -2,6 +2,7 @@ package static
 
 import (
 	"skylark/broker/pop"
+	"skylark/broker/statictopic"
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/wording"
@@ -18,8 +19,8 @@ func (svc *Service) ResetsInBroker(topic string) bool {
 }
 
 // PassOnReset takes a group back in the segments after the physical queues that moves have left behind. A request has just
-// reset it there, from some offsets to others.
-func (svc *Service) PassOnReset(h *codec.ResetOffsetRequestHeader, before map[int32]codec.QueueOffset,
+// reset it there. The offsets before that say nothing: the request may be a repeat, and broadcasting members commit none.
+func (svc *Service) PassOnReset(h *codec.ResetOffsetRequestHeader, _ map[int32]codec.QueueOffset,
 	after map[body.MessageQueue]codec.QueueOffset) error {
 	topic, d := h.Topic, svc.o.Statics.Get(h.Topic)
 	if d == nil || h.Timestamp < 0 {
@@ -27,12 +28,15 @@ func (svc *Service) PassOnReset(h *codec.ResetOffsetRequestHeader, before map[in
 	}
 	for _, items := range d.HostedQueues {
 		for i, item := range items[:len(items)-1] {
-			from, known := before[item.QueueID]
 			to, reset := after[svc.o.Self.Queue(topic, item.QueueID)]
-			if item.BrokerName != d.BrokerName || !reset || known && from <= to && to > codec.QueueOffset(item.StartOffset) {
+			if item.BrokerName != d.BrokerName || !reset {
 				continue
 			}
-			next := svc.segment(queueOf(topic, items), i+1)
+			q := queueOf(topic, items)
+			if !svc.leavesMessages(q, i, h.Group, to) {
+				continue
+			}
+			next := svc.segment(q, i+1)
 			if err := next.rewind(h.Group, h.Timestamp); err != nil {
 				return wording.Errorf("the reset has not reached %s, which has later messages of the static topic %s: %w",
 					next.BrokerName, topic, err)
@@ -40,6 +44,16 @@ func (svc *Service) PassOnReset(h *codec.ResetOffsetRequestHeader, before map[in
 		}
 	}
 	return nil
+}
+
+// leavesMessages reports whether a group at an offset of the local segment i has messages left in it or, if that segment is
+// empty, in those before it.
+func (svc *Service) leavesMessages(q *statictopic.Queue, i int, group string, at codec.QueueOffset) bool {
+	if first, end, _ := svc.segment(q, i).bounds(); first < end {
+		return at < end
+	}
+	_, behind, _ := svc.unfinished(q, i, group, false) // a former leader's list may name a broker that has been retired
+	return behind
 }
 
 // rewind resets a group to the first message at or after a time, unless it is behind that.

@@ -175,3 +175,50 @@ func TestReplayAcrossAMoveLeavesNoLag(t *testing.T) {
 		require.Zero(f, c.A.LagOf("g")+c.B.LagOf("g"))
 	})
 }
+
+func resetQueue(b *Instance, id int32, to codec.QueueOffset) *codec.Command {
+	return b.Call(codec.ReqInvokeBrokerToResetOffset,
+		&codec.ResetOffsetRequestHeader{Group: "g", Topic: "T", QueueID: id, Offset: &to}, nil)
+}
+
+func TestResetOfAFormerBrokerIsPassedOnWhateverItsOffsetWas(t *testing.T) {
+	t.Run("repeated after a failure", func(t *testing.T) {
+		afterAMove(t, func(f *fleet, c *StaticCluster) {
+			m := runConsumer(c.B, "one", body.Clustering, 1)
+			m.read()
+			m.autoCommit(m.at)
+			c.B.MustCall(codec.ReqDeleteSubscriptionGroup, &codec.DeleteSubscriptionGroupRequestHeader{GroupName: "g"}, nil)
+			require.NotEqual(f, codec.RespSuccess, resetQueue(c.A, 0, 1).Code)
+			c.B.CreateGroup("g", nil)
+			Permitted(f, resetQueue(c.A, 0, 1))
+			require.Equal(f, []string{"b", "c", "d"}, m.read())
+		})
+	})
+	t.Run("broadcasting, which commits nothing", func(t *testing.T) {
+		afterAMove(t, func(f *fleet, c *StaticCluster) {
+			m := runConsumer(c.B, "one", body.Broadcasting, 0)
+			m.read()
+			for to, want := range [][]string{{"a", "b", "c", "d"}, {"b", "c", "d"}, {"c", "d"}} {
+				Permitted(f, resetQueue(c.A, 0, codec.QueueOffset(to)))
+				require.Equal(f, want, m.read())
+			}
+		})
+	})
+}
+
+func TestResetCrossesAnEmptySegment(t *testing.T) {
+	twoBrokers(t, "", func(f *fleet) {
+		c := movedAfterThree(f)
+		c.BeginMove(c.B, c.A)
+		c.Place(c.A, 200)
+		c.Send(c.A, "d")
+		Elapse(2 * time.Second)
+		m := runConsumer(c.A, "one", body.Clustering, 0)
+		m.read()
+		m.autoCommit(m.at)
+		Permitted(f, resetQueue(c.B, 2, 0))
+		require.Empty(f, m.read(), "that has not moved the group")
+		Permitted(f, resetQueue(c.A, 0, 1))
+		require.Equal(f, []string{"b", "c", "d"}, m.read())
+	})
+}
