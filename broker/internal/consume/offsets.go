@@ -10,7 +10,6 @@ import (
 	"skylark/broker/pop"
 	"skylark/codec"
 	"skylark/internal/shared/queuestart"
-	"skylark/store"
 )
 
 // ErrOffsetReset means that a commit was ignored because an operator has reset the offset. Clients treat it as success.
@@ -113,20 +112,30 @@ const (
 	probeInterval = time.Second
 )
 
-// readReplay is read for a lite pull consumer that cannot tell what it has polled. See resets.Table.Probe.
-func (q *Pull) readReplay() pullOutcome {
-	svc, queue := q.svc, pop.GroupQueue{Topic: q.topic.Name, Group: q.group.Name, QueueID: q.Header.QueueID}
-	one, wait := svc.o.Resets.Probe(queue, q.Conn.RemoteAddr(), q.Header.QueueOffset)
-	if wait && q.postpone(func(w *heldPull) bool { svc.o.Clock.AfterFunc(probeInterval, w.Wake); return true }) {
-		return pullParked
-	} else if one {
-		q.Header.MaxMsgNums = 1
+// probe parks or shortens the pull of a lite pull consumer that cannot tell what it has polled. See resets.Table.Probe.
+// Unless note is nil, it must get the physical offsets after the message that is sent, and after the last one.
+func (q *Pull) probe() (note func(next, end codec.QueueOffset), parked bool) {
+	svc, logical := q.svc, q.static.queue
+	if !q.isLite() || !q.MayBeSDK || logical == nil && q.Version >= versionListsQueues || !svc.owesResets(q.group.Name) ||
+		logical != nil && !logical.Head.Placed() {
+		return nil, false
 	}
-	outcome := q.read()
-	if one && outcome == pullAnswered && q.res.Status == store.GetFound {
-		svc.o.Resets.NoteProbe(queue, q.res.NextOffset)
+	queue, shift := pop.GroupQueue{Topic: q.topic.Name, Group: q.group.Name, QueueID: q.Header.QueueID}, codec.QueueOffset(0)
+	if logical != nil {
+		s := q.static.segment()
+		queue.QueueID, shift = logical.Head.QueueID, inHead(logical, s.Start())-s.Physical(0)
 	}
-	return outcome
+	earlier := logical != nil && q.static.segment() != logical.Head
+	one, wait := svc.o.Resets.Probe(queue, q.Conn.RemoteAddr(), q.Header.QueueOffset+shift)
+	if !one {
+		return nil, wait && q.postpone(func(w *heldPull) bool { svc.o.Clock.AfterFunc(probeInterval, w.Wake); return true })
+	}
+	q.Header.MaxMsgNums = 1
+	return func(next, end codec.QueueOffset) {
+		if !earlier || next < end { // a consumer that has had no message since the move commits that end anyway
+			svc.o.Resets.NoteProbe(queue, next+shift)
+		}
+	}, false
 }
 
 // sender knows the client from its heartbeat, or from a former master, which names those that broadcast.

@@ -205,10 +205,15 @@ func (q *Pull) serve() pullOutcome {
 	if r := q.popRetries(); r != nil {
 		return q.readWithRetries(r)
 	}
-	if q.isLite() && q.MayBeSDK && (q.Version < versionListsQueues || q.static.queue != nil) && svc.owesResets(q.group.Name) {
-		return q.readReplay()
+	note, parked := q.probe()
+	if parked {
+		return pullParked
 	}
-	return q.read()
+	outcome := q.read()
+	if note != nil && outcome == pullAnswered && q.res.Status == store.GetFound {
+		note(q.res.NextOffset, q.res.MaxOffset)
+	}
+	return outcome
 }
 
 func (q *Pull) read() pullOutcome {

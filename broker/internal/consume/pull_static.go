@@ -85,6 +85,10 @@ func (r *staticRead) toLogical(code int, req *codec.PullMessageHeader, h *codec.
 
 // forward has the segment's broker serve the pull. That broker may not know the consumer, so the subscription goes along.
 func (q *Pull) forward() pullOutcome {
+	note, parked := q.probe()
+	if parked {
+		return pullParked
+	}
 	svc, read := q.svc, q.static
 	h := codec.PullMessageHeader{ConsumerGroup: []byte(q.group.Name), Topic: bytes.Clone(q.Header.Topic),
 		QueueID: q.Header.QueueID, QueueOffset: q.Header.QueueOffset, CommitOffset: q.Header.CommitOffset,
@@ -99,6 +103,9 @@ func (q *Pull) forward() pullOutcome {
 			if res.Code = read.toLogical(got.Code, &h, &res.Header); res.Code == codec.RespSuccess {
 				res.Messages = new(zerocopy.Segments)
 				res.Messages.Add(zerocopy.Segment{Bytes: got.Body})
+				if note != nil {
+					note(got.NextBeginOffset, got.MaxOffset)
+				}
 			}
 		}
 	})

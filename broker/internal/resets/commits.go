@@ -86,12 +86,23 @@ func (t *Table) Undoes(q pop.GroupQueue, c Client, at codec.QueueOffset, oneway 
 	if r != nil && r.Lite != nil && c.ID != "" && (*r.Lite == c.ID || *r.Lite == "") && r.ledLite != c.Remote {
 		r.ledLite, r.polled = c.Remote, false // it has reconnected
 	}
-	switch {
-	case r == nil:
+	if r == nil {
 		return false, false
+	}
+	undoes, ask = t.undoes(q, r, c, at, fetched, oneway)
+	if !undoes && r.Heard && r.target() < at && at < r.At { // the group moves, but its offset here stays
+		t.set(reader{GroupQueue: q}, nil)
+	}
+	return undoes, ask
+}
+
+func (t *Table) undoes(q pop.GroupQueue, r *reset, c Client, at, fetched codec.QueueOffset, oneway bool) (undoes, ask bool) {
+	switch {
 	case !r.Heard: // the push consumers of Java 4 and Go follow an answer only after 10 s
 		return r.tells == 0 || r.tells < maxTells && !c.Tool, false
 	case !oneway && c.Remote != r.ledLite, at == r.target(), at < r.Old.From, at > r.Old.To:
+		return false, false
+	case r.probe != nil && at == r.probe.next && at < min(r.At, r.Old.To): // in earlier segments, Old.From is only a bound
 		return false, false
 	case at < r.target(), at > fetched:
 		if c.Remote == r.ledLite && at > fetched {
@@ -123,7 +134,7 @@ func (t *Table) Probe(q pop.GroupQueue, remote netip.AddrPort, from codec.QueueO
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	switch r := t.held(q); {
-	case r == nil || !r.Heard || r.ledLite != remote || r.At+1 >= r.Old.From:
+	case r == nil || !r.Heard || r.ledLite != remote || r.Back == 0 && r.At+1 >= r.Old.From:
 		return false, false
 	case r.probe == nil || from < r.probe.next:
 		return true, false

@@ -222,3 +222,70 @@ func TestResetCrossesAnEmptySegment(t *testing.T) {
 		require.Equal(f, []string{"b", "c", "d"}, m.read())
 	})
 }
+
+// litePoll is a pull of Java's lite pull consumer.
+func litePoll(at codec.QueueOffset) *codec.Command {
+	req := PullWith("g", "T", 1, at, func(h *codec.PullMessageHeader) {
+		h.SysFlag, h.SuspendTimeoutMillis = h.SysFlag|codec.PullFlagLitePull|codec.PullFlagSuspend, 20_000
+	})
+	req.Language = codec.LanguageJava
+	return req
+}
+
+func TestLitePullConsumerFinishesAReplayBeforeAMove(t *testing.T) {
+	for _, after := range [][]string{{}, {"d"}, {"d", "e"}} {
+		for _, polls := range []bool{true, false} {
+			t.Run(fmt.Sprint(after, polls), func(t *testing.T) {
+				twoBrokers(t, "", func(f *fleet) {
+					c, old := movedAfterThree(f), codec.QueueOffset(3)
+					for i, text := range after {
+						c.Send(c.B, text)
+						old = codec.QueueOffset(101 + i)
+					}
+					m := runConsumer(c.B, "one", body.Clustering, 0)
+					m.read()
+					m.autoCommit(old)
+					resetBoth(c, 0)
+					answer := m.Do(litePoll(m.at))
+					for answer.Code == codec.RespPullOffsetMoved {
+						answer = m.Do(litePoll(0))
+					}
+					require.Equal(f, []string{"a"}, Bodies(t, answer))
+					rest := m.Begin(litePoll(1))
+					Elapse(5 * time.Second)
+					m.autoCommit(old)
+					require.Empty(f, rest)
+					lag, wait := 3+len(after), 15*time.Second
+					if polls {
+						m.autoCommit(1)
+						lag, wait = 0, 2*time.Second
+					}
+					require.Equal(f, []string{"b", "c"}, Bodies(t, AwaitFor(t, rest, wait)))
+					m.at = 3
+					require.Len(f, m.read(), len(after))
+					Elapse(time.Minute)
+					m.autoCommit(old)
+					require.EqualValues(f, lag, c.A.LagOf("g")+c.B.LagOf("g"))
+				})
+			})
+		}
+	}
+}
+
+// The commit after the last message of a segment may be the old one.
+func TestOldCommitAtTheEndOfASegmentProvesNoReplay(t *testing.T) {
+	twoBrokers(t, "", func(f *fleet) {
+		c := movedAfterThree(f)
+		m := runConsumer(c.B, "one", body.Clustering, 0)
+		m.read()
+		m.autoCommit(3)
+		Permitted(f, resetQueue(c.A, 0, 2))
+		answer := m.Do(litePoll(m.at))
+		for answer.Code == codec.RespPullOffsetMoved {
+			answer = m.Do(litePoll(2))
+		}
+		require.Equal(f, []string{"c"}, Bodies(t, answer))
+		m.autoCommit(3)
+		require.EqualValues(f, 1, c.A.LagOf("g"))
+	})
+}
