@@ -62,13 +62,15 @@ func (s segment) rewind(group string, millis int64) error {
 	if err != nil {
 		return err
 	}
-	if now, found, err := s.progress(group, false); err != nil {
+	now, _, err := s.progress(group, false) // without an offset, it has all of the segment left
+	if err != nil {
 		return err
-	} else if first, _, err := s.bounds(); err != nil {
-		return err
-	} else if found {
-		at = max(min(at, now), first)
 	}
+	first, _, err := s.bounds()
+	if err != nil {
+		return err
+	}
+	at = max(min(at, now), first)
 	_, err = s.svc.ask(s.topic, s.BrokerName, codec.ReqInvokeBrokerToResetOffset, &codec.ResetOffsetRequestHeader{
 		Topic: s.topic, Group: group, QueueID: s.QueueID, Offset: &at, Timestamp: millis})
 	return err

@@ -289,3 +289,11 @@ func TestOldCommitAtTheEndOfASegmentProvesNoReplay(t *testing.T) {
 		require.EqualValues(f, 1, c.A.LagOf("g"))
 	})
 }
+
+func TestResetIsNeverPassedOnForwards(t *testing.T) {
+	afterAMove(t, func(f *fleet, c *StaticCluster) {
+		f.target.Broker = "broker-a"
+		f.must("group reset", "group=g topic=T onlyBack=true to="+time.Now().Format(time.RFC3339))
+		require.Equal(f, []string{"b", "c", "d"}, resume(f.T, c.B))
+	})
+}
