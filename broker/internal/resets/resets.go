@@ -147,10 +147,12 @@ func (t *Table) Assign(q pop.GroupQueue, at, back codec.QueueOffset, members *co
 	defer gate.mu.Unlock()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	old := t.oldOffsets(q)
+	old, last := t.oldOffsets(q), t.held(q)
 	if back > 0 && old.From <= at { // the consumer may be anywhere in the earlier segments; its next pull shows where
 		if old.From = min(old.From, at-back); old.To <= at {
-			old.To = old.From
+			if old.To = old.From; last != nil && last.Back > 0 { // unless it has followed the last reset
+				old.To = max(old.From, last.Old.To, last.ledFrom)
+			}
 		}
 	}
 	if err := t.offsets.AssignReset(q.Topic, q.Group, q.QueueID, at); err != nil {
@@ -162,7 +164,9 @@ func (t *Table) Assign(q pop.GroupQueue, at, back codec.QueueOffset, members *co
 	}
 	r := reset{At: at, Back: back, ledFrom: at - back, Millis: t.clock.Millis(), since: clock.Steady(t.clock)}
 	if !broadcasts {
-		r.Old = old
+		if r.Old = old; last != nil {
+			r.ledLite = last.ledLite // it may be at the new offset already, and still commit its old one
+		}
 	}
 	for _, id := range ids {
 		t.set(reader{q, id}, new(r))

@@ -272,6 +272,29 @@ func TestLitePullConsumerFinishesAReplayBeforeAMove(t *testing.T) {
 	}
 }
 
+// A tool's reset reaches the leader once for each segment, and the consumer may follow each time.
+func TestRepeatedResetStillOutlastsTheOldCommitsOfALitePullConsumer(t *testing.T) {
+	for _, at := range []codec.QueueOffset{0, 1} {
+		t.Run(fmt.Sprint("next pull at ", at), func(t *testing.T) {
+			twoBrokers(t, "", func(f *fleet) {
+				c := movedAfterThree(f)
+				m := runConsumer(c.B, "one", body.Clustering, 0)
+				m.read()
+				m.autoCommit(3)
+				resetTo(c.A, 0)
+				require.Equal(f, codec.RespPullOffsetMoved, m.Do(litePoll(m.at)).Code)
+				resetTo(c.B, 0)
+				answer := m.Do(litePoll(at))
+				for answer.Code != codec.RespSuccess {
+					answer = m.Do(litePoll(0))
+				}
+				m.autoCommit(3)
+				require.EqualValues(f, 3, c.A.LagOf("g"), "it has not polled")
+			})
+		})
+	}
+}
+
 // The commit after the last message of a segment may be the old one.
 func TestOldCommitAtTheEndOfASegmentProvesNoReplay(t *testing.T) {
 	twoBrokers(t, "", func(f *fleet) {
