@@ -45,7 +45,7 @@ func (svc *Service) ResetOffsets(h *codec.ResetOffsetRequestHeader) (*Reset, err
 			return reset, err
 		}
 	}
-	before, move := svc.o.Offsets.Offsets(h.Group, t.Name), svc.resetInClients
+	move := svc.resetInClients
 	if svc.o.StaticQueues.ResetsInBroker(t.Name) {
 		move = svc.resetInBroker
 	}
@@ -56,7 +56,7 @@ func (svc *Service) ResetOffsets(h *codec.ResetOffsetRequestHeader) (*Reset, err
 	for q, at := range reset.Offsets {
 		svc.o.PassedOver.Reset(pop.GroupQueue{Topic: q.Topic, Group: h.Group, QueueID: q.QueueID}, at)
 	}
-	return reset, svc.o.StaticQueues.PassOnReset(h, before, reset.Offsets)
+	return reset, svc.o.StaticQueues.PassOnReset(h, reset.Offsets)
 }
 
 // liteMoves returns where a group stands, and where a time lies, in each lite topic that counts for its lag.
@@ -88,8 +88,8 @@ func (svc *Service) resetLite(h *codec.ResetOffsetRequestHeader, g *group.Group)
 	return &Reset{Offsets: listed}, svc.assign(h, table)
 }
 
-// resetInBroker moves the group's offsets here, whether it is online or not. As in Java, isForce has no meaning, except in
-// the parent of the group's lite topics.
+// resetInBroker moves the group's offsets here, whether it is online or not. As in Java, isForce counts only without
+// useServerSideResetOffset, and also in the parent of the group's lite topics.
 func (svc *Service) resetInBroker(h *codec.ResetOffsetRequestHeader, t *topic.Topic) (*Reset, error) {
 	table := map[body.MessageQueue]codec.QueueOffset{}
 	if h.QueueID >= 0 {
@@ -102,7 +102,7 @@ func (svc *Service) resetInBroker(h *codec.ResetOffsetRequestHeader, t *topic.To
 		g := svc.o.Groups.Get(h.Group)
 		for id := range t.Config.ReadQueueNums {
 			at := svc.offsetAt(t.Name, id, h.Timestamp)
-			if !h.IsForce && g != nil && g.LiteParent() == t.Name {
+			if !h.IsForce && (!svc.o.Config.Broker().UseServerSideResetOffset || g != nil && g.LiteParent() == t.Name) {
 				now, _ := svc.o.Offsets.Query(h.Group, t.Name, id)
 				at = min(at, max(now, svc.o.Store.MinOffset(t.Name, id), 0))
 			}
@@ -120,7 +120,8 @@ func (svc *Service) assign(h *codec.ResetOffsetRequestHeader, table map[body.Mes
 	}
 	for q, at := range table {
 		queue := pop.GroupQueue{Topic: q.Topic, Group: h.Group, QueueID: q.QueueID}
-		if err := svc.o.Resets.Assign(queue, at, svc.o.StaticQueues.Behind(queue, at), members); err != nil {
+		back := svc.o.StaticQueues.Behind(queue, at, h.Timestamp, members != nil && members.Broadcasting())
+		if err := svc.o.Resets.Assign(queue, at, back, members); err != nil {
 			return err
 		}
 		if svc.o.Offsets.LastPull(h.Group, q.Topic, q.QueueID).Next > at { // those messages are no longer in flight

@@ -20,8 +20,7 @@ func (svc *Service) ResetsInBroker(topic string) bool {
 
 // PassOnReset takes a group back in the segments after the physical queues that moves have left behind. A request has just
 // reset it there. The offsets before that say nothing: the request may be a repeat, and broadcasting members commit none.
-func (svc *Service) PassOnReset(h *codec.ResetOffsetRequestHeader, _ map[int32]codec.QueueOffset,
-	after map[body.MessageQueue]codec.QueueOffset) error {
+func (svc *Service) PassOnReset(h *codec.ResetOffsetRequestHeader, after map[body.MessageQueue]codec.QueueOffset) error {
 	topic, d := h.Topic, svc.o.Statics.Get(h.Topic)
 	if d == nil || h.Timestamp < 0 {
 		return nil
@@ -77,8 +76,9 @@ func (s segment) rewind(group string, millis int64) error {
 }
 
 // Behind returns how far before a physical queue a group stands in its logical queue, if it is reset to an offset there.
-// That is 0 unless this broker leads the queue, and the offset is its first one here.
-func (svc *Service) Behind(physical pop.GroupQueue, at codec.QueueOffset) codec.QueueOffset {
+// That is 0 unless this broker leads the queue, and the offset is its first one here. The offsets of a broadcasting group
+// are those of its last reset, so they count only if the time of this one, in ms, lies before the move.
+func (svc *Service) Behind(physical pop.GroupQueue, at codec.QueueOffset, millis int64, broadcasts bool) codec.QueueOffset {
 	m := svc.o.Statics.Lookup([]byte(physical.Topic))
 	if m == nil || m.ByHead[physical.QueueID] == nil {
 		return 0
@@ -86,6 +86,11 @@ func (svc *Service) Behind(physical pop.GroupQueue, at codec.QueueOffset) codec.
 	q := m.ByHead[physical.QueueID]
 	if q.Head != q.Last() || at != q.Head.Physical(0) {
 		return 0
+	}
+	if broadcasts {
+		if first, err := svc.SearchOffset(q, millis, false); millis < 0 || err == nil && first >= q.Head.Start() {
+			return 0
+		}
 	}
 	// A broker that does not answer has not been reset either. When it is, it passes the reset on.
 	if logical, behind, _ := svc.unfinished(q, len(q.Segments)-1, physical.Group, false); behind {

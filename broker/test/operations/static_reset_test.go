@@ -320,3 +320,31 @@ func TestResetIsNeverPassedOnForwards(t *testing.T) {
 		require.Equal(f, []string{"b", "c", "d"}, resume(f.T, c.B))
 	})
 }
+
+func TestResetThatOnlyGoesBackSkipsNothingWithoutServerSideResets(t *testing.T) {
+	twoBrokers(t, "useServerSideResetOffset=false\n", func(f *fleet) {
+		c := moveWithBacklog(StaticClusterOf(f.T, f.a, f.b))
+		Elapse(2 * time.Second)
+		runConsumer(c.A, "one", body.Clustering, 1)
+		runConsumer(c.B, "one", body.Clustering, 1)
+		f.must("group reset", "group=g topic=T onlyBack=true to="+time.Now().Format(time.RFC3339))
+		require.Equal(f, []string{"b", "c", "d"}, resume(f.T, c.B))
+	})
+}
+
+func TestResetToAfterAMoveReplaysNothingBeforeIt(t *testing.T) {
+	afterAMove(t, func(f *fleet, c *StaticCluster) {
+		c.BeginMove(c.B, c.A)
+		c.Place(c.A, 200)
+		Elapse(2 * time.Second)
+		m := runConsumer(c.A, "one", body.Broadcasting, 0)
+		resetBoth(c, 0)
+		require.Equal(f, []string{"a", "b", "c", "d"}, m.read())
+		Elapse(time.Hour)
+		m = runConsumer(c.A, "one", body.Broadcasting, m.at)
+		for _, millis := range []int64{-1, time.Now().UnixMilli()} {
+			resetTo(c.A, millis)
+			require.Empty(f, m.read())
+		}
+	})
+}
