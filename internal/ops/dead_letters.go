@@ -31,7 +31,7 @@ type DeadLetter struct {
 	Origin string `json:"origin"`
 	// Resent is true if a bulk resend has covered it.
 	Resent bool `json:"resent"`
-	// ResentSingly is true if the group has got a later copy of it. A bulk resend still covers it. An export does not tell.
+	// ResentSingly is true if the group has got a later copy of it. An export does not tell.
 	ResentSingly bool `json:"resentSingly,omitempty" table:"optional"`
 	Message
 }
@@ -83,15 +83,22 @@ func (s *Session) markSingleResends(ctx context.Context, group string, letters [
 				s.warnf("there was no time to look for single resends of all these dead letters")
 				return
 			}
-			q := byID(topic, d.ID)
-			q.Span.From = d.Stored.Add(-time.Second).UnixMilli() // the index has whole seconds
-			copies, err := s.Search(ctx, Only(d.At), q)
+			copies, err := s.laterCopies(ctx, &d.Message, topic)
 			failed[topic], d.ResentSingly = err != nil, slices.ContainsFunc(copies, func(c *Message) bool {
-				return c.ID == d.ID && !d.differs(c) && c.Record.PhyOffset > d.Record.PhyOffset &&
-					(topic != codec.ScheduleTopic || c.Home == codec.RetryTopic(group))
+				return topic != codec.ScheduleTopic || c.Home == codec.RetryTopic(group)
 			})
 		}
 	}
+}
+
+// laterCopies searches a topic at the dead letter's broker. A mirror keeps store times, but not the order in the log.
+func (s *Session) laterCopies(ctx context.Context, d *Message, topic string) ([]*Message, error) {
+	q := byID(topic, d.ID)
+	q.Span.From = d.Stored.Add(-time.Second).UnixMilli() // the index has whole seconds
+	copies, err := s.Search(ctx, Only(d.At), q)
+	return slices.DeleteFunc(copies, func(c *Message) bool {
+		return c.ID != d.ID || d.differs(c) || c.Record.PhyOffset <= d.Record.PhyOffset || c.Stored.Before(d.Stored)
+	}), err
 }
 
 // ResendArgs select the dead letters to deliver again.
@@ -144,31 +151,36 @@ func (s *Session) ResendDeadLetters(ctx context.Context, a *ResendArgs) (*Plan, 
 
 type resendFunc func(context.Context, *Message) error
 
-// noTopicError is the failure of a dead letter that has no topic to return to. It stops no bulk resend.
+// noTopicError is the failure of a dead letter that has no topic in which its group could pop it.
 type noTopicError struct{ error }
 
 func (e noTopicError) Unwrap() error  { return e.error }
 func (e noTopicError) Wording() error { return e.error }
 
+// planBulkResend goes on after a noTopicError, but leaves the marker at the first such letter of a queue. So the next bulk
+// resend tries that letter again, and has to recognize the later ones that were resent.
 func (s *Session) planBulkResend(ctx context.Context, p *Plan, group string, resend resendFunc) error {
 	queues, _, err := s.queues(ctx, s.Masters, codec.DLQTopic(group))
-	allLeft := 0
+	allLeft, resend := 0, s.unlessResentToPop(group, resend)
 	for _, q := range queues {
 		if q.MinOffset, err = s.committed(ctx, q, resendMarker); err != nil {
 			return err
 		}
-		size := max(resendChunk, (q.MaxOffset-q.MinOffset)/maxResendSteps)
+		size, held := max(resendChunk, (q.MaxOffset-q.MinOffset)/maxResendSteps), false
 		for from := q.MinOffset; from < q.MaxOffset; from += size {
 			chunk, step := q, len(p.Steps)
 			chunk.MinOffset, chunk.MaxOffset = from, min(from+size, q.MaxOffset)
 			action := s.textf("resend %d dead letters from offset %d", chunk.MaxOffset-from, from)
 			p.add(q.At.String(), action, func(ctx context.Context) (note string, err error) {
-				left, err := s.resendRange(ctx, chunk, group, resend)
+				marker, left, err := s.resendRange(ctx, chunk, group, resend)
+				if place := (body.MessageQueue{Topic: q.Topic, QueueID: q.ID}); !held {
+					err = cmp.Or(err, s.Commit(context.WithoutCancel(ctx), q.At, resendMarker, place, marker))
+				}
 				if allLeft += len(left); len(left) > 0 {
-					note = s.textf("not resent: %s", someOf(left))
+					held, note = true, s.textf("not resent: %s", someOf(left))
 				}
 				if allLeft > 0 && step == len(p.Steps)-1 { // earlier, it would look like a missing broker
-					s.missing(errorf("%d dead letters were not resent; --to-topic --ids resends them once their topic exists", allLeft))
+					s.missing(errorf("%d dead letters were not resent; --to-topic resends them once their topic exists", allLeft))
 				}
 				return note, err
 			}).needsEarlier = true
@@ -177,22 +189,42 @@ func (s *Session) planBulkResend(ctx context.Context, p *Plan, group string, res
 	return err
 }
 
-// resendRange returns the ids of the dead letters that it has passed without a resend.
-func (s *Session) resendRange(ctx context.Context, q Queue, group string, resend resendFunc) (left []string, _ error) {
-	next := q.MinOffset
-	err := s.Read(ctx, q, Whole, func(m *Message) error {
+// resendRange returns the offset before which all is resent, and the ids of the dead letters that it has left.
+func (s *Session) resendRange(ctx context.Context, q Queue, group string, resend resendFunc,
+) (marker codec.QueueOffset, left []string, err error) {
+	marker = q.MinOffset
+	err = s.Read(ctx, q, Whole, func(m *Message) error {
 		err := resend(ctx, m)
 		if _, gone := errors.AsType[noTopicError](err); gone {
 			left = append(left, m.ID)
 			s.warnf("dead letters of topic %q are not resent: %v", originOf(m, group), err)
 		} else if err != nil {
 			return errorf("dead letter %s: %w", m.ID, err)
+		} else if len(left) == 0 {
+			marker = m.Offset + 1
 		}
-		next = m.Offset + 1
 		return nil
 	})
-	place := body.MessageQueue{Topic: q.Topic, QueueID: q.ID}
-	return left, cmp.Or(err, s.Commit(context.WithoutCancel(ctx), q.At, resendMarker, place, next))
+	return marker, left, err
+}
+
+// unlessResentToPop leaves out a dead letter that has a later copy without failures among the group's POP retries. If the
+// index does not answer, the letter is resent.
+func (s *Session) unlessResentToPop(group string, resend resendFunc) resendFunc {
+	failed := map[string]bool{} // each denial is audited
+	return func(ctx context.Context, m *Message) error {
+		for _, topic := range retryTopics(originOf(m, group), group)[1:] {
+			if failed[topic] {
+				continue
+			}
+			copies, err := s.laterCopies(ctx, m, topic)
+			failed[topic] = KindOf(err) == Denied
+			if slices.ContainsFunc(copies, func(c *Message) bool { return c.Record.ReconsumeTimes == 0 }) {
+				return nil
+			}
+		}
+		return resend(ctx, m)
+	}
 }
 
 // resender chooses the way that reaches the group. Groups that pull and groups that pop read different retry topics.
@@ -201,7 +233,7 @@ func (s *Session) resender(ctx context.Context, a *ResendArgs, views []Answer[*i
 		return func(ctx context.Context, m *Message) error {
 			_, err := s.Republish(ctx, m, originOf(m, a.Group))
 			if _, partial := s.Warnings(); KindOf(err) == NotFound && !partial { // else a silent broker may have the topic
-				return noTopicError{err}
+				return errorf("create the topic to go on: %w", err)
 			}
 			return err
 		}, nil

@@ -138,6 +138,18 @@ func TestBroadcastingMemberTakesNoRetriesFromClusteringOnes(t *testing.T) {
 	}
 }
 
+// broadcasterAtTheEnd returns the heartbeat of a member that has read the only message of T.
+func (f *fleet) broadcasterAtTheEnd() func() {
+	p := f.a.Dial()
+	p.Serve = func(req *codec.Command) *codec.Command {
+		resp := codec.NewResponse(req, codec.RespSuccess, "")
+		resp.Body, _ = body.Encode(&body.ConsumerRunningInfo{MQTable: map[body.MessageQueue]*body.ProcessQueueInfo{
+			{Topic: "T", BrokerName: "broker-a"}: {CommitOffset: 1}}})
+		return resp
+	}
+	return f.member(p, "all", body.Broadcasting, body.ConsumePassively)
+}
+
 func TestRetirementLeavesNoMovedRetryBehind(t *testing.T) {
 	const retire = "name=broker-a grace=0s wait=1s force=true"
 	for kind, fail := range leaveRetry {
@@ -168,14 +180,7 @@ func TestRetirementLeavesNoMovedRetryBehind(t *testing.T) {
 		t.Run(kind+" to broadcast", func(t *testing.T) {
 			twoBrokers(t, "flushDiskType=SYNC_FLUSH\n", func(f *fleet) {
 				begin(f)
-				p := f.a.Dial()
-				p.Serve = func(req *codec.Command) *codec.Command { // it has read all of T
-					resp := codec.NewResponse(req, codec.RespSuccess, "")
-					resp.Body, _ = body.Encode(&body.ConsumerRunningInfo{MQTable: map[body.MessageQueue]*body.ProcessQueueInfo{
-						{Topic: "T", BrokerName: "broker-a"}: {CommitOffset: 1}}})
-					return resp
-				}
-				beat := f.member(p, "all", body.Broadcasting, body.ConsumePassively)
+				beat := f.broadcasterAtTheEnd()
 				beat()
 				f.fails("broker retire", retire, "g (unread: 1)")
 				beatFor(11*time.Minute, beat)
@@ -185,53 +190,106 @@ func TestRetirementLeavesNoMovedRetryBehind(t *testing.T) {
 	}
 }
 
-func TestBulkResendGoesOnAfterLettersWhoseTopicIsGone(t *testing.T) {
-	for _, toTopic := range []bool{false, true} {
-		t.Run(fmt.Sprint("toTopic=", toTopic), func(t *testing.T) {
-			twoBrokers(t, "", func(f *fleet) {
-				for _, topic := range []string{"Gone", "Again"} {
-					f.a.CreateTopic(topic, 1, 6)
-				}
-				kill := func(topic, text string) {
-					Permitted(f, f.a.SendBack("g", LogOffset(f.T, f.a.MustSend(topic, 0, Uniq("id-"+text), text)), -1, nil))
-					Elapse(time.Millisecond)
-					f.a.MustAck(f.a.PopN(topic, 1, time.Hour)[0])
-				}
-				kill("Gone", "lost")
-				var want []string
-				for i := range 120 { // two steps
-					want = append(want, fmt.Sprint(i))
-					kill("T", want[i])
-				}
-				kill("Again", "old")
-				f.a.RemoveTopic("Gone")
-				f.a.RecreateTopic("Again")
-				f.a.PopN("Again", 1, time.Hour)
+// killPopped makes a dead letter of g, which pops the topic.
+func (f *fleet) killPopped(topic, text string) {
+	Permitted(f, f.a.SendBack("g", LogOffset(f.T, f.a.MustSend(topic, 0, Uniq("id-"+text), text)), -1, nil))
+	Elapse(time.Millisecond)
+	f.a.MustAck(f.a.PopN(topic, 1, time.Hour)[0])
+}
 
-				params := fmt.Sprint("group=g toTopic=", toTopic)
-				p := f.must("dlq resend", params)
-				_, partial := f.last.Warnings()
-				require.True(f, partial)
-				require.Contains(f, f.warnings(), `topic "Gone"`)
-				require.Contains(f, p.Steps[0].Note, "id-lost")
-				if !toTopic { // the new topic of that name gets no retries of the old one
-					require.Contains(f, p.Steps[1].Note, "id-old")
-				}
-				require.Empty(f, f.must("dlq resend", params).Steps)
-				Elapse(time.Second)
-				var got []string
-				for range 5 {
-					got = append(got, PopTexts(f.a.PopN("T", 32, time.Hour))...)
-				}
-				require.Equal(f, want, got)
-
-				f.fails("dlq resend", params+" ids=id-lost", "Gone")
-				f.a.CreateTopic("Gone", 1, 6)
-				f.must("dlq resend", "group=g toTopic=true ids=id-lost")
-				f.a.RequireQueue("Gone", 0, "lost")
-			})
-		})
+// listedAsDead returns the ids of the dead letters of g that the list does not mark as resent.
+func (f *fleet) listedAsDead() (ids []string) {
+	Elapse(time.Second)
+	found, err := ops.NewSession(f.target).ListDeadLetters(f.Context(),
+		&ops.DeadLetterArgs{GroupArgs: ops.GroupArgs{Group: "g"}, Paging: ops.Paging{Limit: new(200)}})
+	require.NoError(f, err)
+	for _, d := range found.Items {
+		if !d.Resent && !d.ResentSingly {
+			ids = append(ids, d.ID)
+		}
 	}
+	return ids
+}
+
+func (f *fleet) popAll(topic string) (texts []string) {
+	Elapse(time.Second)
+	for range 10 {
+		texts = append(texts, PopTexts(f.a.PopN(topic, 32, time.Hour))...)
+	}
+	return texts
+}
+
+func TestBulkResendGoesOnAfterLettersWhoseTopicIsGone(t *testing.T) {
+	twoBrokers(t, "", func(f *fleet) {
+		for _, topic := range []string{"Gone", "Again"} {
+			f.a.CreateTopic(topic, 1, 6)
+		}
+		want := []string{"first"}
+		f.killPopped("T", "first")
+		f.killPopped("Gone", "lost")
+		for i := range 120 { // two steps
+			want = append(want, fmt.Sprint(i))
+			f.killPopped("T", fmt.Sprint(i))
+		}
+		f.killPopped("Again", "old")
+		f.a.RemoveTopic("Gone")
+		f.a.RemoveTopic("Again")
+		f.a.CreateTopic("Again", 1, 6)
+		f.a.PopN("Again", 1, time.Hour)
+
+		for range 2 {
+			p := f.must("dlq resend", "group=g")
+			_, partial := f.last.Warnings()
+			require.True(f, partial)
+			require.Contains(f, f.warnings(), `topic "Gone"`)
+			require.ElementsMatch(f, []string{"id-lost", "id-old"}, f.listedAsDead())
+			require.Contains(f, p.Steps[0].Note, "id-lost")
+			require.Contains(f, p.Steps[1].Note, "id-old", "the new topic of that name gets no retries of the old one")
+			require.Equal(f, want, f.popAll("T"))
+			want = []string{"later"}
+			f.killPopped("T", "later")
+		}
+
+		f.fails("dlq resend", "group=g ids=id-lost", "Gone")
+		f.a.CreateTopic("Gone", 1, 6)
+		f.must("dlq resend", "group=g toTopic=true")
+		require.Empty(f, f.listedAsDead())
+		f.a.RequireQueue("Gone", 0, "lost")
+		f.a.RequireQueue("Again", 0, "old")
+		require.Equal(f, want, f.popAll("T"))
+		require.Empty(f, f.must("dlq resend", "group=g").Steps)
+	})
+}
+
+// A copy in the topic has a new id, so nothing would tell that the later letters have been published.
+func TestBulkResendToTopicsWaitsAtALetterWhoseTopicIsGone(t *testing.T) {
+	twoBrokers(t, "", func(f *fleet) {
+		f.a.CreateTopic("Gone", 1, 6)
+		f.killPopped("T", "first")
+		f.killPopped("Gone", "lost")
+		f.killPopped("T", "last")
+		f.a.RemoveTopic("Gone")
+		for range 2 {
+			f.fails("dlq resend", "group=g toTopic=true", "id-lost", "Gone", "create the topic")
+			require.ElementsMatch(f, []string{"id-lost", "id-last"}, f.listedAsDead())
+		}
+		f.a.CreateTopic("Gone", 1, 6)
+		f.must("dlq resend", "group=g toTopic=true")
+		require.Empty(f, f.listedAsDead())
+		f.a.RequireQueue("Gone", 0, "lost")
+		require.Equal(f, []string{"first", "last"}, f.popAll("T"))
+	})
+}
+
+func TestBulkResendTakesNoRetryForAResend(t *testing.T) {
+	twoBrokers(t, "", func(f *fleet) {
+		Permitted(f, f.a.SendBack("g", LogOffset(f.T, f.a.MustSend("T", 0, Uniq("id"), "m")), -1, nil))
+		Elapse(time.Second)
+		require.Len(f, f.a.PopN("T", 1, time.Second), 1)
+		Elapse(5 * time.Second)
+		f.must("dlq resend", "group=g")
+		require.Equal(f, []string{"m", "m"}, f.popAll("T"))
+	})
 }
 
 func TestBulkResendStopsAtALetterWhoseBrokerIsDown(t *testing.T) {

@@ -141,8 +141,9 @@ export default {
   "group {} broadcasts, and reads no retries; {}": '消费组 {} 使用广播模式，不读取重试消息；{}',
   "not resent: {}": '未重发：{}',
   "dead letters of topic {} are not resent: {}": '主题 {} 的死信未重发：{}',
-  "{} dead letters were not resent; --to-topic --ids resends them once their topic exists":
-    '{} 条死信未重发；其主题存在后，可用 --to-topic --ids 重发',
+  "{} dead letters were not resent; --to-topic resends them once their topic exists":
+    '{} 条死信未重发；其主题存在后，可用 --to-topic 重发',
+  "create the topic to go on: {}": '请先创建该主题再继续：{}',
   "no member of {} has read its retry topic yet; only remoting push consumers do": '{} 还没有成员读取过其重试主题；只有 Remoting 的 Push 消费者会读取',
   "{} cannot resend to a group that pops; {}": '{} 不能向 POP 消费组重发；{}',
   "{} cannot list its {}{}": '{} 无法列出 {}{}',
