@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 
 	"skylark/broker/conn"
@@ -49,8 +50,18 @@ func (svc *Service) consumedTopics(group string) []string {
 	for _, name := range names {
 		names = append(names, svc.PopRetryTopics(group, name)...)
 	}
+	if retry := codec.RetryTopic(group); svc.o.Store.MaxOffset(retry, 0) > 0 && svc.ownsRetryTopic(group) {
+		names = append(names, retry) // the group may have left before its first pull of it
+	}
 	slices.Sort(names)
 	return slices.Compact(names)
+}
+
+// ownsRetryTopic is false for a group a_b that has not read its retry topic, if group a has its POP retries of b there.
+func (svc *Service) ownsRetryTopic(group string) bool {
+	readers := svc.o.Offsets.GroupsOf(codec.RetryTopic(group))
+	return slices.Contains(readers, group) ||
+		!slices.ContainsFunc(readers, func(other string) bool { return strings.HasPrefix(group, other+"_") })
 }
 
 // leftRetries returns the retry topics in which clustering consumers have left messages to a group that broadcasts.
@@ -58,7 +69,7 @@ func (svc *Service) consumedTopics(group string) []string {
 func (svc *Service) leftRetries(members *conn.Consumers, names []string) []string {
 	group, retry := members.Group, codec.RetryTopic(members.Group)
 	names = slices.DeleteFunc(names, func(name string) bool { return codec.NormalTopicOf(name, group) == name })
-	if members.Subscriptions()[retry] == nil || !members.AllBroadcast() {
+	if (members.Subscriptions()[retry] == nil || !members.AllBroadcast()) && svc.ownsRetryTopic(group) {
 		names = append(names, retry)
 	}
 	slices.Sort(names)
@@ -77,13 +88,47 @@ func (svc *Service) EachQueue(group string, open unacked, visit func(insight.Que
 
 // eachQueueOf can keep to one topic, and leave out LagMillis, which is read from the log.
 func (svc *Service) eachQueueOf(group, topic string, open unacked, ages bool, visit func(insight.Queue)) {
-	for _, name := range svc.consumedTopics(group) {
-		if t := svc.o.Topics.Get(name); t != nil && (topic == "" || name == topic) {
-			for id := range t.Config.ReadQueueNums {
-				visit(svc.progress(pop.GroupQueue{Topic: name, Group: group, QueueID: id}, open, ages))
+	names, returning := svc.consumedTopics(group), svc.returning(group, open)
+	if len(returning) > 0 {
+		names = slices.Compact(slices.Sorted(slices.Values(slices.AppendSeq(names, maps.Keys(returning)))))
+	}
+	for _, name := range names {
+		if topic != "" && name != topic {
+			continue
+		}
+		queues := int32(min(returning[name], 1)) // the first retry creates the topic
+		if t := svc.o.Topics.Get(name); t != nil {
+			queues = t.Config.ReadQueueNums
+		}
+		for id := range queues {
+			q := svc.progress(pop.GroupQueue{Topic: name, Group: group, QueueID: id}, open, ages)
+			if id == 0 {
+				q.Lag += returning[name]
+			}
+			visit(q)
+		}
+	}
+}
+
+// returning has the retry topics of the open pops of a group that broadcasts. Such a group has no lag in the popped topics,
+// so the pops of those count here. The pops of a retry topic add nothing, since they are its lag anyway.
+func (svc *Service) returning(group string, open unacked) map[string]int64 {
+	if members := svc.o.Consumers.Get(group); members == nil || !members.Broadcasting() {
+		return nil
+	}
+	counts := map[string]int64{}
+	for _, name := range svc.o.Offsets.TopicsOf(group) {
+		for _, id := range svc.o.Store.Queues(name) {
+			switch u := open[pop.GroupQueue{Topic: name, Group: group, QueueID: id}]; {
+			case u.Count == 0 || u.Ordered || u.ByKey != nil: // an ordered pop makes no retry
+			case codec.IsRetryTopic(name):
+				counts[name] = max(counts[name], 0)
+			default:
+				counts[svc.o.Pop.RetryTopics(name, group)[0]] += u.Count
 			}
 		}
 	}
+	return counts
 }
 
 // hiddenQueues returns insight.Group.Hidden for one topic. A queue that is no longer written counts only if the group has

@@ -190,6 +190,55 @@ func TestRetirementLeavesNoMovedRetryBehind(t *testing.T) {
 	}
 }
 
+func TestOpenPopsOfAGroupThatBroadcastsAreLag(t *testing.T) {
+	for _, failures := range []int{0, 1} { // the pop is one of the topic, or of its retries
+		t.Run(fmt.Sprint(failures), func(t *testing.T) {
+			twoBrokers(t, "flushDiskType=SYNC_FLUSH\n", func(f *fleet) {
+				f.must("broker join", "name=broker-b grace=0s")
+				if failures == 0 {
+					f.a.SendKeyed(":m")
+				} else {
+					leaveRetry["pop"](f)
+				}
+				require.Len(f, f.a.PopN("T", 1, 5*time.Minute), 1)
+				beat := f.broadcasterAtTheEnd()
+				beat()
+				require.EqualValues(f, 1, f.a.LagOf("g"))
+				f.fails("broker retire", "name=broker-a grace=0s wait=1s force=true", "g (unread: 1)")
+				for range 9 {
+					beatFor(time.Minute, beat)
+					require.EqualValues(f, 1, f.a.LagOf("g"))
+				}
+				beatFor(3*time.Minute, beat)
+				require.Equal(f, []string{"m"}, f.a.DeadLetters("g"))
+				require.Zero(f, f.a.LagOf("g"))
+			})
+		})
+	}
+}
+
+// Java's push consumer can take 30 s to find its retry topic.
+func TestRetriesAreLagBeforeTheGroupHasReadAny(t *testing.T) {
+	twoBrokers(t, "", func(f *fleet) {
+		Permitted(f, f.a.SendBack("g", LogOffset(f.T, f.a.MustSend("T", 0, "", "m")), 1, nil))
+		f.a.Commit("g", "T", 0, 1)
+		Elapse(5 * time.Second)
+		require.EqualValues(f, 1, f.a.LagOf("g"))
+	})
+}
+
+func TestPopRetriesAreNoLagOfTheGroupWhoseRetryTopicHasTheirName(t *testing.T) {
+	twoBrokers(t, "", func(f *fleet) {
+		leaveRetry["pop"](f)
+		f.a.CreateGroup("g_T", nil)
+		require.Zero(f, f.a.LagOf("g_T"))
+		cd := Consumer(f, "g_T", 1, "T *")
+		cd.MessageModel = body.Broadcasting
+		f.a.Beat("all", cd)
+		require.Zero(f, f.a.LagOf("g_T"))
+	})
+}
+
 // killPopped makes a dead letter of g, which pops the topic.
 func (f *fleet) killPopped(topic, text string) {
 	Permitted(f, f.a.SendBack("g", LogOffset(f.T, f.a.MustSend(topic, 0, Uniq("id-"+text), text)), -1, nil))
