@@ -3,6 +3,8 @@ package pop_test
 import (
 	"fmt"
 	"slices"
+	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -15,6 +17,7 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/testkit/errorfs"
 	"skylark/internal/testkit/grpcclient"
 	"skylark/internal/vfs"
 )
@@ -147,6 +150,50 @@ func TestIdleLiteTopicsExpire(t *testing.T) {
 		Permitted(t, b.Do(Request(codec.ReqDeleteTopicInBroker, &codec.TopicRequestHeader{Topic: "P"}, nil)))
 		require.Zero(t, b.Store().LightQueues())
 	})
+}
+
+// An offset that outlived its lite topic would skip the first message of the next one of that name.
+func TestResetWaitsForTheExpiryOfALiteTopic(t *testing.T) {
+	queue := codec.LiteQueue("P", "a")
+	for name, topic := range map[string]string{"parent": "P", "lite topic": queue} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var armed atomic.Bool
+				paused, resume, done := make(chan struct{}), make(chan struct{}), make(chan error)
+				disk := errorfs.Wrap(vfs.NewMem(), errorfs.Func(func(op errorfs.Op) error {
+					if strings.Contains(op.Path, "lmqConsumerOffset") && armed.Swap(false) {
+						close(paused)
+						<-resume
+					}
+					return nil
+				}))
+				b := liteBroker{Start(t, Setup{FS: disk, Virtual: true,
+					Conf: PopConf + "enableLmq=true\nenableMultiDispatch=true\nminLiteTTl=0\nliteTtlCheckInterval=10000\n"}), t}
+				typedTopic(b.Peer, t, "P", "+message.type=LITE,+lite.topic.expiration=1")
+				Permitted(t, b.GroupAttribute("+lite.bind.topic", "P"))
+				b.publish("a", "old")
+				b.Commit("g", queue, 0, 1)
+				Elapse(50 * time.Second)
+				armed.Store(true)
+				<-paused
+				require.Empty(t, b.Offsets.Offsets("g", queue), "the expiry has dropped the offset")
+				go func() {
+					_, err := b.Manage.ResetOffsets(&codec.ResetOffsetRequestHeader{Topic: topic, Group: "g", QueueID: -1,
+						Timestamp: -1, IsForce: true})
+					done <- err
+				}()
+				synctest.Wait() // it hangs if the reset goes ahead, and comes to save its offset
+				close(resume)
+				require.NoError(t, <-done)
+				synctest.Wait()
+				require.Zero(t, b.Store().LightQueues())
+				require.Zero(t, b.Offsets.Offsets("g", queue)[0])
+				Permitted(t, b.subscribe("one", body.LiteCompleteAdd, nil, "a"))
+				b.publish("a", "new")
+				b.expect("one", "new")
+			})
+		})
+	}
 }
 
 // A group has no offset in a lite topic before its first pop.
