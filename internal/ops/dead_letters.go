@@ -180,7 +180,8 @@ func (s *Session) planBulkResend(ctx context.Context, p *Plan, group string, res
 					held, note = true, s.textf("not resent: %s", someOf(left))
 				}
 				if allLeft > 0 && step == len(p.Steps)-1 { // earlier, it would look like a missing broker
-					s.missing(errorf("%d dead letters were not resent; --to-topic resends them once their topic exists", allLeft))
+					s.missing(errorf("%d dead letters were not resent; --to-topic resends them once their topic exists",
+						allLeft))
 				}
 				return note, err
 			}).needsEarlier = true

@@ -167,8 +167,8 @@ func TestResetWaitsForTheExpiryOfALiteTopic(t *testing.T) {
 					}
 					return nil
 				}))
-				b := liteBroker{Start(t, Setup{FS: disk, Virtual: true,
-					Conf: PopConf + "enableLmq=true\nenableMultiDispatch=true\nminLiteTTl=0\nliteTtlCheckInterval=10000\n"}), t}
+				b := liteBroker{Start(t, Setup{FS: disk, Virtual: true, Conf: PopConf +
+					"enableLmq=true\nenableMultiDispatch=true\nminLiteTTl=0\nliteTtlCheckInterval=10000\n"}), t}
 				typedTopic(b.Peer, t, "P", "+message.type=LITE,+lite.topic.expiration=1")
 				Permitted(t, b.GroupAttribute("+lite.bind.topic", "P"))
 				b.publish("a", "old")
