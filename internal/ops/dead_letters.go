@@ -209,22 +209,29 @@ func (s *Session) resendRange(ctx context.Context, q Queue, group string, resend
 	return marker, left, err
 }
 
-// unlessResentToPop leaves out a dead letter that has a later copy without failures among the group's POP retries. If the
-// index does not answer, the letter is resent.
+// unlessResentToPop leaves out a dead letter that has a later copy without failures among the group's POP retries. After a
+// noTopicError it needs the index to answer, or else every bulk resend would repeat the same letters.
 func (s *Session) unlessResentToPop(group string, resend resendFunc) resendFunc {
-	failed := map[string]bool{} // each denial is audited
+	failed, held := map[string]error{}, false // a topic is left alone after an error, since each denial is audited
 	return func(ctx context.Context, m *Message) error {
+		var doubt error
 		for _, topic := range retryTopics(originOf(m, group), group)[1:] {
-			if failed[topic] {
-				continue
+			var copies []*Message
+			if failed[topic] == nil {
+				copies, failed[topic] = s.laterCopies(ctx, m, topic)
 			}
-			copies, err := s.laterCopies(ctx, m, topic)
-			failed[topic] = KindOf(err) == Denied
 			if slices.ContainsFunc(copies, func(c *Message) bool { return c.Record.ReconsumeTimes == 0 }) {
 				return nil
 			}
+			doubt = cmp.Or(doubt, failed[topic])
 		}
-		return resend(ctx, m)
+		if held && doubt != nil {
+			return errorf("it follows one that was left, and may have been resent: %w", doubt)
+		}
+		err := resend(ctx, m)
+		_, gone := errors.AsType[noTopicError](err)
+		held = held || gone
+		return err
 	}
 }
 

@@ -310,6 +310,30 @@ func TestBulkResendGoesOnAfterLettersWhoseTopicIsGone(t *testing.T) {
 	})
 }
 
+// The POP retries of g have the name of the retry topic of g_T, which this user may not search.
+func TestBulkResendPassesNoLetterIfItCouldNotRecognizeTheLaterOnes(t *testing.T) {
+	twoBrokers(t, "", func(f *fleet) {
+		f.a.CreateTopic("Gone", 1, 6)
+		f.killPopped("T", "first")
+		f.killPopped("Gone", "lost")
+		f.killPopped("T", "last")
+		f.a.RemoveTopic("Gone")
+		root, user := f.target.User, Credentials("operator")
+		f.must("user create", "user=operator password="+user.SecretKey)
+		for _, resource := range []string{"Group:g", "Group:" + codec.ToolsConsumerGroup, "Topic:*", "Cluster:*"} {
+			f.must("policy set", "user=operator actions=Sub,Get resource="+resource)
+		}
+		f.target.User = user
+		for range 2 {
+			f.fails("dlq resend", "group=g", "id-last", "may have been resent", "g_T")
+		}
+		require.Equal(f, []string{"first"}, f.popAll("T"))
+		f.target.User = root
+		f.must("dlq resend", "group=g")
+		require.Equal(f, []string{"last"}, f.popAll("T"))
+	})
+}
+
 // A copy in the topic has a new id, so nothing would tell that the later letters have been published.
 func TestBulkResendToTopicsWaitsAtALetterWhoseTopicIsGone(t *testing.T) {
 	twoBrokers(t, "", func(f *fleet) {

@@ -143,6 +143,7 @@ export default {
   "dead letters of topic {} are not resent: {}": '主题 {} 的死信未重发：{}',
   "{} dead letters were not resent; --to-topic resends them once their topic exists":
     '{} 条死信未重发；其主题存在后，可用 --to-topic 重发',
+  "it follows one that was left, and may have been resent: {}": '它位于一条未重发的死信之后，可能已经重发过：{}',
   "create the topic to go on: {}": '请先创建该主题再继续：{}',
   "no member of {} has read its retry topic yet; only remoting push consumers do": '{} 还没有成员读取过其重试主题；只有 Remoting 的 Push 消费者会读取',
   "{} cannot resend to a group that pops; {}": '{} 不能向 POP 消费组重发；{}',
