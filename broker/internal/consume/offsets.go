@@ -116,8 +116,7 @@ const (
 // Unless note is nil, it must get the physical offsets after the message that is sent, and after the last one.
 func (q *Pull) probe() (note func(next, end codec.QueueOffset), parked bool) {
 	svc, logical := q.svc, q.static.queue
-	if !q.isLite() || !q.MayBeSDK || logical == nil && q.Version >= versionListsQueues || !svc.owesResets(q.group.Name) ||
-		logical != nil && !logical.Head.Placed() {
+	if !q.isLite() || !q.MayBeSDK || logical == nil && q.Version >= versionListsQueues || !svc.owesResets(q.group.Name) {
 		return nil, false
 	}
 	queue, shift := pop.GroupQueue{Topic: q.topic.Name, Group: q.group.Name, QueueID: q.Header.QueueID}, codec.QueueOffset(0)

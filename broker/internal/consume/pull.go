@@ -193,7 +193,7 @@ func (q *Pull) serve() pullOutcome {
 		return outcome
 	}
 	if at, reset := q.takeReset(); reset {
-		return q.moveTo(max(at, 0), store.GetOffsetReset) // see leadBack: the queue may have moved on since
+		return q.moveTo(max(at, 0), store.GetOffsetReset) // the queue may be on its way to another broker
 	}
 	// An orderly consumer of Java 4 pulls at -1 if its offset query has failed. Moved to the queue's first offset, it would
 	// commit that and consume everything again.

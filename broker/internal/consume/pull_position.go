@@ -59,7 +59,7 @@ func (q *Pull) commitStart() bool {
 	if q.MayWait {
 		queue := pop.GroupQueue{Topic: topic, Group: group, QueueID: h.QueueID}
 		if from, ok := o.OwedFrom(group, topic, h.QueueID); ok && from < h.QueueOffset &&
-			o.Resets.Assign(queue, from, 0, o.Consumers.Get(group)) == nil { // storeOffset logs that the table is full
+			o.Resets.Assign(queue, from, nil, o.Consumers.Get(group)) == nil { // storeOffset logs that the table is full
 			return true
 		}
 	}

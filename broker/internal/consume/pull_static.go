@@ -5,6 +5,7 @@ import (
 
 	"skylark/broker/internal/clients"
 	"skylark/broker/internal/refusal"
+	"skylark/broker/internal/resets"
 	"skylark/broker/internal/static"
 	"skylark/broker/pop"
 	"skylark/broker/statictopic"
@@ -111,9 +112,12 @@ func (q *Pull) forward() pullOutcome {
 	})
 }
 
-// inHead returns a logical offset as one of the physical queue that takes new messages. Earlier ones lie before its first.
+// inHead returns a logical offset as the resets of the physical queue that takes new messages know it.
 func inHead(queue *statictopic.Queue, logical codec.QueueOffset) codec.QueueOffset {
-	return queue.Head.Physical(0) + logical - queue.Head.Start()
+	if queue.Head.Placed() && logical >= queue.Head.Start() {
+		return queue.Head.Physical(logical)
+	}
+	return logical + resets.Earlier
 }
 
 // leadBack answers a pull, in whichever segment, if a reset has taken its group back to before the queue's last move.
@@ -126,17 +130,24 @@ func (q *Pull) leadBack() (answered bool) {
 	h := codec.PullMessageHeader{SysFlag: q.Header.SysFlag, QueueOffset: inHead(queue, q.asked.offset),
 		CommitOffset: inHead(queue, q.static.segment().Logical(q.Header.CommitOffset))}
 	at, told := svc.o.Resets.Take(head, q.sender(), &h)
-	if !told || at >= queue.Head.Physical(0) {
+	if !told || at >= 0 {
 		return false
 	}
 	code := codec.RespPullOffsetMoved
 	if at == h.QueueOffset { // it has started there
 		code = codec.RespPullRetryImmediately
 	}
-	q.result.Header = codec.PullResponse{NextBeginOffset: q.asked.offset + at - h.QueueOffset,
-		MaxOffset: queue.Head.Logical(svc.o.Store.MaxOffset(head.Topic, head.QueueID))}
+	q.result.Header = codec.PullResponse{NextBeginOffset: at - resets.Earlier,
+		MaxOffset: max(queue.Head.Logical(svc.o.Store.MaxOffset(head.Topic, head.QueueID)), q.asked.offset)}
 	q.respond(code, store.GetOffsetReset.String(), nil)
 	return true
+}
+
+// NoteLogicalOffset tells that a query has found a group at an offset in a queue of a static topic.
+func (svc *Service) NoteLogicalOffset(group string, queue *statictopic.Queue, at codec.QueueOffset) {
+	if svc.owesResets(group) {
+		svc.o.Resets.Advance(pop.GroupQueue{Topic: queue.Topic, Group: group, QueueID: queue.Head.QueueID}, inHead(queue, at))
+	}
 }
 
 // CommitLogical is Commit for a queue of a static topic. It may wait for other brokers.
@@ -144,8 +155,7 @@ func (svc *Service) CommitLogical(c clients.Peer, queue *statictopic.Queue, h co
 	oneway bool) error {
 	head := h
 	head.QueueID, head.CommitOffset = queue.Head.QueueID, inHead(queue, h.CommitOffset)
-	if h.CommitOffset < queue.Head.Start() && svc.o.Resets.LeadsBack(queueOf(&head), anyone()) &&
-		svc.undoesReset(c, &head, oneway) {
+	if head.CommitOffset < 0 && svc.o.Resets.LeadsBack(queueOf(&head), anyone()) && svc.undoesReset(c, &head, oneway) {
 		return ErrOffsetReset
 	}
 	return svc.o.StaticQueues.Commit(queue, h, func(h *codec.UpdateConsumerOffsetRequestHeader) error {

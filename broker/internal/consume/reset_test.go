@@ -32,7 +32,7 @@ func TestResetDuringAReadVoidsThePullsCommit(t *testing.T) {
 		svc := newService(t, e)
 		q, got := longPoll(t, e, 1)
 		q.Header.SysFlag, q.Header.CommitOffset = q.Header.SysFlag|codec.PullFlagCommitOffset, 1
-		onRead.Store(new(func() { require.NoError(t, svc.o.Resets.Assign(pop.GroupQueue{Topic: "T", Group: "g"}, 0, 0, nil)) }))
+		onRead.Store(new(func() { require.NoError(t, svc.o.Resets.Assign(pop.GroupQueue{Topic: "T", Group: "g"}, 0, nil, nil)) }))
 		require.True(t, svc.Pull(q))
 		onRead.Store(nil)
 		require.Equal(t, []int{codec.RespSuccess}, got.codes)

@@ -96,7 +96,10 @@ func (svc *Service) UpdateStaticTopic(c body.TopicConfig, d *body.TopicQueueMapp
 		}
 		return err
 	}
-	return svc.o.StaticQueues.Seal(d.Topic)
+	if err := svc.o.StaticQueues.Seal(d.Topic); err != nil {
+		return err
+	}
+	return svc.o.StaticQueues.HandOnResets(d)
 }
 
 // storeStaticTopic stores the mapping first, because the topic's registration carries it.

@@ -79,6 +79,7 @@ func (p *consumerProcessor) offset(r *rpc.Request, h *codec.QueryConsumerOffsetR
 		at, err := p.static.ConsumerOffset(q, *h, query)
 		if err == nil && p.static.IsLocal(q.Head) {
 			p.consume.NoteResume(c, h.ConsumerGroup, h.Topic, q.Head.QueueID)
+			p.consume.NoteLogicalOffset(h.ConsumerGroup, q, at)
 		}
 		for _, s := range q.Segments {
 			if end := p.consume.PoppedUpTo(h.ConsumerGroup, h.Topic, s.QueueID); err == nil && end > 0 && p.static.IsLocal(s) {

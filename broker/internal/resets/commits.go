@@ -134,7 +134,7 @@ func (t *Table) Probe(q pop.GroupQueue, remote netip.AddrPort, from codec.QueueO
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	switch r := t.held(q); {
-	case r == nil || !r.Heard || r.ledLite != remote || r.Back == 0 && r.At+1 >= r.Old.From:
+	case r == nil || !r.Heard || r.ledLite != remote || r.Logical == nil && r.At+1 >= r.Old.From:
 		return false, false
 	case r.probe == nil || from < r.probe.next:
 		return true, false

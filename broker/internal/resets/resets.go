@@ -63,9 +63,8 @@ type Client struct {
 // reset counts until it expires, and only while the group's offset is At. Its exported fields never change.
 type reset struct {
 	At codec.QueueOffset `json:"offset"`
-	// Back is how far before At the consumers go on, in the earlier segments of a static topic's queue. The offsets of those
-	// segments continue the queue's own below its first.
-	Back codec.QueueOffset `json:"back,omitempty"`
+	// Logical is where the consumers go on, if that lies before the last move of a static topic's queue.
+	Logical *codec.QueueOffset `json:"logical,omitempty"`
 	// Millis tells a repeated reset from the first.
 	Millis int64 `json:"millis"`
 	// Heard keeps a broadcasting member from counting as a latecomer. For a clustering group, only Undoes is left to do.
@@ -87,11 +86,16 @@ type reset struct {
 }
 
 // target is where the consumers go on.
-func (r *reset) target() codec.QueueOffset { return r.At - r.Back }
+func (r *reset) target() codec.QueueOffset {
+	if r.Logical != nil {
+		return *r.Logical + Earlier
+	}
+	return r.At
+}
 
 // renewed returns an entry for the same reset that begins now.
 func (t *Table) renewed(r *reset, heard bool) *reset {
-	return &reset{At: r.At, Back: r.Back, Millis: r.Millis, Heard: heard, since: clock.Steady(t.clock)}
+	return &reset{At: r.At, Logical: r.Logical, Millis: r.Millis, Heard: heard, since: clock.Steady(t.clock)}
 }
 
 func (r *reset) encode() (data []byte) {
@@ -134,8 +138,9 @@ func (t *Table) CheckRoom(queues int, members *conn.Consumers) error {
 	return nil
 }
 
-// Assign moves a group's offset, and its consumers back further by some offsets. members is nil if the group is offline.
-func (t *Table) Assign(q pop.GroupQueue, at, back codec.QueueOffset, members *conn.Consumers) error {
+// Assign moves a group's offset. Unless logical is nil, its consumers go on there, in an earlier segment of a static topic.
+// members is nil if the group is offline.
+func (t *Table) Assign(q pop.GroupQueue, at codec.QueueOffset, logical *codec.QueueOffset, members *conn.Consumers) error {
 	ids, broadcasts := []string{""}, members != nil && members.Broadcasting()
 	if broadcasts {
 		ids = append(slices.Clone(members.IDs()), latecomers)
@@ -147,10 +152,11 @@ func (t *Table) Assign(q pop.GroupQueue, at, back codec.QueueOffset, members *co
 	defer gate.mu.Unlock()
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	r := reset{At: at, Logical: logical, Millis: t.clock.Millis(), since: clock.Steady(t.clock)}
 	old, last := t.oldOffsets(q), t.held(q)
-	if back > 0 && old.From <= at { // the consumer may be anywhere in the earlier segments; its next pull shows where
-		if old.From = min(old.From, at-back); old.To <= at {
-			if old.To = old.From; last != nil && last.Back > 0 { // unless it has followed the last reset
+	if r.ledFrom = r.target(); logical != nil && old.From <= at { // the consumer's next pull shows where it is
+		if old.From = min(old.From, r.target()); old.To <= at {
+			if old.To = old.From; last != nil && last.Logical != nil { // unless it has followed the last reset
 				old.To = max(old.From, last.Old.To, last.ledFrom)
 			}
 		}
@@ -162,7 +168,6 @@ func (t *Table) Assign(q pop.GroupQueue, at, back codec.QueueOffset, members *co
 		t.offsets.TakeReset(q.Topic, q.Group, q.QueueID)
 		t.set(reader{GroupQueue: q}, nil)
 	}
-	r := reset{At: at, Back: back, ledFrom: at - back, Millis: t.clock.Millis(), since: clock.Steady(t.clock)}
 	if !broadcasts {
 		if r.Old = old; last != nil {
 			r.ledLite = last.ledLite // it may be at the new offset already, and still commit its old one
@@ -239,16 +244,6 @@ func (t *Table) Concerns(group string) (ok bool) {
 		_, ok = t.groups.Load(group)
 	}
 	return ok
-}
-
-// LeadsBack reports whether a reset of a queue concerns a client in its earlier segments too.
-func (t *Table) LeadsBack(q pop.GroupQueue, c Client) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return slices.ContainsFunc([]string{"", c.ID, latecomers}, func(id string) bool {
-		r := t.pending[reader{q, id}]
-		return r != nil && r.Back > 0
-	})
 }
 
 // Has reports whether a client has yet to be told of a reset.

@@ -116,7 +116,10 @@ func (svc *Service) unfinished(q *statictopic.Queue, n int, group string, all bo
 		if err == nil {
 			at, err = s.logicalProgress(at)
 		}
-		if at = max(at, s.Logical(first)); err != nil || at < min(s.Logical(end), q.Segments[i+1].Start()) {
+		if end = s.Logical(end); i+1 < len(q.Segments) {
+			end = min(end, q.Segments[i+1].Start())
+		}
+		if at = max(at, s.Logical(first)); err != nil || at < end {
 			return at, err == nil, err
 		}
 	}

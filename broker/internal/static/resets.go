@@ -35,12 +35,35 @@ func (svc *Service) PassOnReset(h *codec.ResetOffsetRequestHeader, after map[bod
 			if !svc.leavesMessages(q, i, h.Group, to) {
 				continue
 			}
-			next := svc.segment(q, i+1)
-			if err := next.rewind(h.Group, h.Timestamp); err != nil {
-				return wording.Errorf("the reset has not reached %s, which has later messages of the static topic %s: %w",
-					next.BrokerName, topic, err)
+			if err := svc.segment(q, i+1).passOn(h.Group, h.Timestamp); err != nil {
+				return err
 			}
 		}
+	}
+	return nil
+}
+
+// HandOnResets gives the next leader of each queue that is leaving this broker the resets that consumers have yet to hear of.
+func (svc *Service) HandOnResets(d *body.TopicQueueMappingDetail) error {
+	for _, items := range d.HostedQueues {
+		q, i := queueOf(d.Topic, items), len(items)-2
+		if i < 0 || !svc.IsLocal(q.Segments[i]) || q.Last().Placed() {
+			continue
+		}
+		if err := svc.o.Resets.HandOn(d.Topic, items[i].QueueID, func(group string) error {
+			return svc.segment(q, i+1).passOn(group, 0)
+		}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// passOn is rewind with an error for the operator.
+func (s segment) passOn(group string, millis int64) error {
+	if err := s.rewind(group, millis); err != nil {
+		return wording.Errorf("the reset has not reached %s, which has later messages of the static topic %s: %w",
+			s.BrokerName, s.topic, err)
 	}
 	return nil
 }
@@ -75,27 +98,31 @@ func (s segment) rewind(group string, millis int64) error {
 	return err
 }
 
-// Behind returns how far before a physical queue a group stands in its logical queue, if it is reset to an offset there.
-// That is 0 unless this broker leads the queue, and the offset is its first one here. The offsets of a broadcasting group
-// are those of its last reset, so they count only if the time of this one, in ms, lies before the move.
-func (svc *Service) Behind(physical pop.GroupQueue, at codec.QueueOffset, millis int64, broadcasts bool) codec.QueueOffset {
+// Behind returns a group's logical offset if it is reset to the first offset of a physical queue that leads, and has
+// messages left before that. Otherwise it returns nil. The offsets of a broadcasting group are those of its last reset, so
+// they count only if the time of this one, in ms, lies before the move.
+func (svc *Service) Behind(physical pop.GroupQueue, at codec.QueueOffset, millis int64, broadcasts bool) *codec.QueueOffset {
 	m := svc.o.Statics.Lookup([]byte(physical.Topic))
 	if m == nil || m.ByHead[physical.QueueID] == nil {
-		return 0
+		return nil
 	}
 	q := m.ByHead[physical.QueueID]
-	if q.Head != q.Last() || at != q.Head.Physical(0) {
-		return 0
+	if at != codec.QueueOffset(q.Head.StartOffset) {
+		return nil
+	}
+	earlier := len(q.Segments)
+	if q.Head.Placed() {
+		earlier--
 	}
 	if broadcasts {
-		if first, err := svc.SearchOffset(q, millis, false); millis < 0 || err == nil && first >= q.Head.Start() {
-			return 0
+		if first, err := svc.SearchOffset(q, millis, false); millis < 0 || err == nil && q.Find(first) == earlier {
+			return nil
 		}
 	}
 	// A broker that does not answer has not been reset either. When it is, it passes the reset on.
-	if logical, behind, _ := svc.unfinished(q, len(q.Segments)-1, physical.Group, false); behind {
+	if logical, behind, _ := svc.unfinished(q, earlier, physical.Group, false); behind {
 		svc.realign(q, physical.Group)
-		return q.Head.Start() - logical
+		return &logical
 	}
-	return 0
+	return nil
 }

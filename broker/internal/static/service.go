@@ -11,6 +11,7 @@ import (
 
 	"skylark/broker/internal/local"
 	"skylark/broker/internal/refusal"
+	"skylark/broker/internal/resets"
 	"skylark/broker/internal/stale"
 	"skylark/broker/internal/tasks"
 	"skylark/broker/offset"
@@ -35,7 +36,7 @@ type Options struct {
 	Store     Store
 	Statics   *statictopic.Manager
 	Offsets   *offset.Manager
-	Resets    interface{ Version() uint64 }
+	Resets    *resets.Table
 	Stale     *stale.Table
 	Registrar interface {
 		Client() *client.Client

@@ -15,10 +15,6 @@ import (
 	"skylark/codec"
 )
 
-// resetRunningPulls lets a pull consumer keep its position through a reset. Without it the consumer is stopped first, as the
-// manual asks, since it may go back only as far as a move.
-const resetRunningPulls = false
-
 const staticInvisible = 20 * time.Second
 
 // logical is what staticModel knows of a message.
@@ -100,7 +96,7 @@ func (m *staticModel) step(name string) {
 		m.moves++
 		m.c.BeginMove(leader, m.broker(m.moves))
 		if i == 0 {
-			m.step([]string{"send", "pop", "restart", "kill"}[m.rnd.IntN(4)])
+			m.step([]string{"send", "pop", "restart", "kill", "reset"}[m.rnd.IntN(5)])
 			m.tell("\nplace")
 		}
 		m.c.Place(m.broker(m.moves), int64(m.moves)*1000)
@@ -155,9 +151,7 @@ func (m *staticModel) reset(to, first int) {
 		m.broker(first+i).MustCall(codec.ReqInvokeBrokerToResetOffset,
 			&codec.ResetOffsetRequestHeader{Group: "g", Topic: "T", QueueID: -1, Timestamp: millis}, nil)
 	}
-	if m.held = [2][]Popped{}; !resetRunningPulls {
-		m.next = -1
-	}
+	m.held = [2][]Popped{}
 }
 
 // arrived checks a message that follows some others in a response.

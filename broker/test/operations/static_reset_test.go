@@ -2,6 +2,7 @@ package operations_test
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -114,6 +115,41 @@ func TestResetLeadsAConsumerBackFromAMiddleSegment(t *testing.T) {
 		resetTo(c.A, 0)
 		require.Equal(f, []string{"a", "b", "c", "d", "e"}, m.read())
 	})
+}
+
+func TestResetAroundAMoveReachesEveryMember(t *testing.T) {
+	for _, model := range []body.MessageModel{body.Clustering, body.Broadcasting} {
+		for _, steps := range []string{"reset begin place", "begin reset place", "reset begin read place"} {
+			t.Run(fmt.Sprint(model, " ", steps), func(t *testing.T) {
+				afterAMove(t, func(f *fleet, c *StaticCluster) {
+					got := map[string][]string{"one": nil}
+					if model == body.Broadcasting {
+						got["other"] = nil
+					}
+					members := map[string]*runningConsumer{}
+					for id := range got {
+						old := runConsumer(c.B, id, model, 1)
+						old.read()
+						old.autoCommit(old.at)
+						members[id] = runConsumer(c.A, id, model, old.at)
+					}
+					read := func() {
+						for id, m := range members {
+							got[id] = append(got[id], m.read()...)
+						}
+					}
+					for step := range strings.FieldsSeq(steps) {
+						map[string]func(){"reset": func() { resetBoth(c, 0) }, "begin": func() { c.BeginMove(c.B, c.A) },
+							"place": func() { c.Place(c.A, 200) }, "read": read}[step]()
+					}
+					read()
+					for id := range members {
+						require.Equal(f, []string{"a", "b", "c", "d"}, got[id], id)
+					}
+				})
+			})
+		}
+	}
 }
 
 func TestResetAcrossAMoveOutlastsAKillOfTheLeader(t *testing.T) {
