@@ -113,8 +113,8 @@ const (
 )
 
 // probe parks or shortens the pull of a lite pull consumer that cannot tell what it has polled. See resets.Table.Probe.
-// Unless note is nil, it must get the physical offsets after the message that is sent, and after the last one.
-func (q *Pull) probe() (note func(next, end codec.QueueOffset), parked bool) {
+// Unless note is nil, it must get the physical offset after the message that is sent.
+func (q *Pull) probe() (note func(next codec.QueueOffset), parked bool) {
 	svc, logical := q.svc, q.static.queue
 	if !q.isLite() || !q.MayBeSDK || logical == nil && q.Version >= versionListsQueues || !svc.owesResets(q.group.Name) {
 		return nil, false
@@ -124,17 +124,12 @@ func (q *Pull) probe() (note func(next, end codec.QueueOffset), parked bool) {
 		s := q.static.segment()
 		queue.QueueID, shift = logical.Head.QueueID, inHead(logical, s.Start())-s.Physical(0)
 	}
-	earlier := logical != nil && q.static.segment() != logical.Head
 	one, wait := svc.o.Resets.Probe(queue, q.Conn.RemoteAddr(), q.Header.QueueOffset+shift)
 	if !one {
 		return nil, wait && q.postpone(func(w *heldPull) bool { svc.o.Clock.AfterFunc(probeInterval, w.Wake); return true })
 	}
 	q.Header.MaxMsgNums = 1
-	return func(next, end codec.QueueOffset) {
-		if !earlier || next < end { // a consumer that has had no message since the move commits that end anyway
-			svc.o.Resets.NoteProbe(queue, next+shift)
-		}
-	}, false
+	return func(next codec.QueueOffset) { svc.o.Resets.NoteProbe(queue, next+shift) }, false
 }
 
 // sender knows the client from its heartbeat, or from a former master, which names those that broadcast.

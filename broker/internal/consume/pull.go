@@ -211,7 +211,7 @@ func (q *Pull) serve() pullOutcome {
 	}
 	outcome := q.read()
 	if note != nil && outcome == pullAnswered && q.res.Status == store.GetFound {
-		note(q.res.NextOffset, q.res.MaxOffset)
+		note(q.res.NextOffset)
 	}
 	return outcome
 }

@@ -105,7 +105,7 @@ func (q *Pull) forward() pullOutcome {
 				res.Messages = new(zerocopy.Segments)
 				res.Messages.Add(zerocopy.Segment{Bytes: got.Body})
 				if note != nil {
-					note(got.NextBeginOffset, got.MaxOffset)
+					note(got.NextBeginOffset)
 				}
 			}
 		}

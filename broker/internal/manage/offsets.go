@@ -120,8 +120,8 @@ func (svc *Service) assign(h *codec.ResetOffsetRequestHeader, table map[body.Mes
 	}
 	for q, at := range table {
 		queue := pop.GroupQueue{Topic: q.Topic, Group: h.Group, QueueID: q.QueueID}
-		logical := svc.o.StaticQueues.Behind(queue, at, h.Timestamp, members != nil && members.Broadcasting())
-		if err := svc.o.Resets.Assign(queue, at, logical, members); err != nil {
+		back := svc.o.StaticQueues.Behind(queue, at, h.Timestamp, members != nil && members.Broadcasting())
+		if err := svc.o.Resets.Assign(queue, at, back, members); err != nil {
 			return err
 		}
 		if svc.o.Offsets.LastPull(h.Group, q.Topic, q.QueueID).Next > at { // those messages are no longer in flight

@@ -102,8 +102,6 @@ func (t *Table) undoes(q pop.GroupQueue, r *reset, c Client, at, fetched codec.Q
 		return r.tells == 0 || r.tells < maxTells && !c.Tool, false
 	case !oneway && c.Remote != r.ledLite, at == r.target(), at < r.Old.From, at > r.Old.To:
 		return false, false
-	case r.probe != nil && at == r.probe.next && at < min(r.At, r.Old.To): // in earlier segments, Old.From is only a bound
-		return false, false
 	case at < r.target(), at > fetched:
 		if c.Remote == r.ledLite && at > fetched {
 			t.prolong(q, r)
@@ -134,7 +132,7 @@ func (t *Table) Probe(q pop.GroupQueue, remote netip.AddrPort, from codec.QueueO
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	switch r := t.held(q); {
-	case r == nil || !r.Heard || r.ledLite != remote || r.Logical == nil && r.At+1 >= r.Old.From:
+	case r == nil || !r.Heard || r.ledLite != remote || r.target()+1 >= r.Old.From:
 		return false, false
 	case r.probe == nil || from < r.probe.next:
 		return true, false

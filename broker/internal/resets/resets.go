@@ -138,9 +138,8 @@ func (t *Table) CheckRoom(queues int, members *conn.Consumers) error {
 	return nil
 }
 
-// Assign moves a group's offset. Unless logical is nil, its consumers go on there, in an earlier segment of a static topic.
-// members is nil if the group is offline.
-func (t *Table) Assign(q pop.GroupQueue, at codec.QueueOffset, logical *codec.QueueOffset, members *conn.Consumers) error {
+// Assign moves a group's offset. back is nil unless the reset crosses a move. members is nil if the group is offline.
+func (t *Table) Assign(q pop.GroupQueue, at codec.QueueOffset, back *Back, members *conn.Consumers) error {
 	ids, broadcasts := []string{""}, members != nil && members.Broadcasting()
 	if broadcasts {
 		ids = append(slices.Clone(members.IDs()), latecomers)
@@ -152,15 +151,12 @@ func (t *Table) Assign(q pop.GroupQueue, at codec.QueueOffset, logical *codec.Qu
 	defer gate.mu.Unlock()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	r := reset{At: at, Logical: logical, Millis: t.clock.Millis(), since: clock.Steady(t.clock)}
+	r := reset{At: at, Millis: t.clock.Millis(), since: clock.Steady(t.clock)}
 	old, last := t.oldOffsets(q), t.held(q)
-	if r.ledFrom = r.target(); logical != nil && old.From <= at { // the consumer's next pull shows where it is
-		if old.From = min(old.From, r.target()); old.To <= at {
-			if old.To = old.From; last != nil && last.Logical != nil { // unless it has followed the last reset
-				old.To = max(old.From, last.Old.To, last.ledFrom)
-			}
-		}
+	if back != nil {
+		r.Logical, old = &back.To, back.widen(old, at, last)
 	}
+	r.ledFrom = r.target()
 	if err := t.offsets.AssignReset(q.Topic, q.Group, q.QueueID, at); err != nil {
 		return err
 	}

@@ -12,6 +12,26 @@ import (
 // Earlier is added to the logical offsets from before the queue's last move, which puts them below the physical ones.
 const Earlier codec.QueueOffset = -1 << 62
 
+// Back has the logical offsets of a reset that takes a group to before its queue's last move.
+type Back struct {
+	// From is the group's last commit, or To if that is unknown.
+	From, To codec.QueueOffset
+}
+
+// widen adds the earlier segments to the old offsets of a group that has committed nothing beyond the first physical one.
+func (b *Back) widen(old span, first codec.QueueOffset, last *reset) span {
+	if old.From > first {
+		return old
+	}
+	if old.From = min(old.From, b.From+Earlier); old.To > first {
+		return old
+	}
+	if old.To = old.From; last != nil && last.Logical != nil { // else the consumer's next pull shows how far it has fetched
+		old.To = max(old.From, last.Old.To, last.ledFrom)
+	}
+	return old
+}
+
 // LeadsBack reports whether a reset of a queue concerns a client in its earlier segments too.
 func (t *Table) LeadsBack(q pop.GroupQueue, c Client) bool {
 	t.mu.Lock()

@@ -154,7 +154,7 @@ func (svc *Service) Commit(q *statictopic.Queue, h codec.UpdateConsumerOffsetReq
 		at = current.Physical(at)
 	}
 	err := commit(current, at)
-	if err != nil || len(q.Segments) == 1 || !svc.enters(reader{q.Head, h.ConsumerGroup}, current.Gen) {
+	if err != nil || len(q.Segments) == 1 || !svc.enters(q, h.ConsumerGroup, h.CommitOffset) {
 		return err
 	}
 	for i := range q.Segments { // what fails here is repeated after trimInterval
@@ -171,18 +171,28 @@ func (svc *Service) Commit(q *statictopic.Queue, h codec.UpdateConsumerOffsetReq
 	return nil
 }
 
-// realign has a group's next commit update all segments, whichever the last one was in.
-func (svc *Service) realign(q *statictopic.Queue, group string) {
-	svc.mu.Lock()
-	defer svc.mu.Unlock()
-	delete(svc.aligned, reader{q.Head, group})
+// lastCommit is the logical offset that a group has committed last.
+type lastCommit struct {
+	at      codec.QueueOffset
+	aligned bool // the other segments agree with it
 }
 
-// enters notes the segment of a group's commit, and reports whether that of the last one is another or unknown.
-func (svc *Service) enters(r reader, gen int32) bool {
+// realign has a group's next commit update all segments, whichever the last one was in. It returns that one, if it is known.
+func (svc *Service) realign(q *statictopic.Queue, group string) (at codec.QueueOffset, known bool) {
 	svc.mu.Lock()
 	defer svc.mu.Unlock()
-	last, known := svc.aligned[r]
-	svc.aligned[r] = gen
-	return !known || last != gen
+	last, known := svc.commits[reader{q.Head, group}]
+	if known {
+		svc.commits[reader{q.Head, group}] = lastCommit{at: last.at}
+	}
+	return last.at, known
+}
+
+// enters notes a group's commit, and reports whether the segment of the last one is another or unknown.
+func (svc *Service) enters(q *statictopic.Queue, group string, at codec.QueueOffset) bool {
+	svc.mu.Lock()
+	defer svc.mu.Unlock()
+	last := svc.commits[reader{q.Head, group}]
+	svc.commits[reader{q.Head, group}] = lastCommit{at, true}
+	return !last.aligned || q.Find(last.at) != q.Find(at)
 }

@@ -1,6 +1,7 @@
 package static
 
 import (
+	"skylark/broker/internal/resets"
 	"skylark/broker/pop"
 	"skylark/broker/statictopic"
 	"skylark/codec"
@@ -98,10 +99,10 @@ func (s segment) rewind(group string, millis int64) error {
 	return err
 }
 
-// Behind returns a group's logical offset if it is reset to the first offset of a physical queue that leads, and has
+// Behind returns where a group goes on if it is reset to the first offset of a physical queue that leads, and has
 // messages left before that. Otherwise it returns nil. The offsets of a broadcasting group are those of its last reset, so
 // they count only if the time of this one, in ms, lies before the move.
-func (svc *Service) Behind(physical pop.GroupQueue, at codec.QueueOffset, millis int64, broadcasts bool) *codec.QueueOffset {
+func (svc *Service) Behind(physical pop.GroupQueue, at codec.QueueOffset, millis int64, broadcasts bool) *resets.Back {
 	m := svc.o.Statics.Lookup([]byte(physical.Topic))
 	if m == nil || m.ByHead[physical.QueueID] == nil {
 		return nil
@@ -120,9 +121,12 @@ func (svc *Service) Behind(physical pop.GroupQueue, at codec.QueueOffset, millis
 		}
 	}
 	// A broker that does not answer has not been reset either. When it is, it passes the reset on.
-	if logical, behind, _ := svc.unfinished(q, earlier, physical.Group, false); behind {
-		svc.realign(q, physical.Group)
-		return &logical
+	to, behind, _ := svc.unfinished(q, earlier, physical.Group, false)
+	if !behind {
+		return nil
 	}
-	return nil
+	if from, known := svc.realign(q, physical.Group); known {
+		return &resets.Back{From: from, To: to}
+	}
+	return &resets.Back{From: to, To: to}
 }

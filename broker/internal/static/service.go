@@ -72,8 +72,8 @@ type Service struct {
 	mu       sync.Mutex
 	routes   map[string]*body.TopicRouteData
 	routesAt int64
-	// These two only save questions to other brokers, and are cleared every trimInterval.
-	aligned map[reader]int32 // the Gen of the segment of the last commit
+	// These two may lack any entry, and are cleared every trimInterval.
+	commits map[reader]lastCommit
 	gates   map[reader]*gate
 }
 
@@ -86,7 +86,7 @@ type reader struct {
 // New returns a service that does no background work before Start.
 func New(o Options) *Service {
 	return &Service{o: o, calls: tasks.NewPool(maxCalls, maxQueuedCalls), routes: map[string]*body.TopicRouteData{},
-		aligned: map[reader]int32{}, gates: map[reader]*gate{}}
+		commits: map[reader]lastCommit{}, gates: map[reader]*gate{}}
 }
 
 // Close waits for what Go has accepted.

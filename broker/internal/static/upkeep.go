@@ -30,7 +30,7 @@ func (svc *Service) Start() {
 	svc.o.Tasks.Every(trimInterval, func() {
 		svc.mu.Lock()
 		defer svc.mu.Unlock()
-		clear(svc.aligned)
+		clear(svc.commits)
 		clear(svc.gates)
 	})
 	svc.every(trimInterval, func(_ string, m *statictopic.Mapping) (err error) {

@@ -349,6 +349,23 @@ func TestOldCommitAtTheEndOfASegmentProvesNoReplay(t *testing.T) {
 	})
 }
 
+func TestOldCommitAfterTheFirstMessageOfAReplayProvesNothing(t *testing.T) {
+	twoBrokers(t, "", func(f *fleet) {
+		c := movedAfterThree(f)
+		m := runConsumer(c.B, "one", body.Clustering, 0)
+		m.read()
+		m.autoCommit(1)
+		resetBoth(c, 0)
+		answer := m.Do(litePoll(m.at))
+		for answer.Code == codec.RespPullOffsetMoved {
+			answer = m.Do(litePoll(0))
+		}
+		require.Equal(f, "a", Bodies(t, answer)[0])
+		m.autoCommit(1)
+		require.EqualValues(f, 3, c.A.LagOf("g"))
+	})
+}
+
 func TestResetIsNeverPassedOnForwards(t *testing.T) {
 	afterAMove(t, func(f *fleet, c *StaticCluster) {
 		f.target.Broker = "broker-a"
