@@ -4,6 +4,7 @@ import (
 	"skylark/broker/internal/resets"
 	"skylark/broker/pop"
 	"skylark/broker/statictopic"
+	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/wording"
@@ -81,6 +82,13 @@ func (svc *Service) leavesMessages(q *statictopic.Queue, i int, group string, at
 
 // rewind resets a group to the first message at or after a time, unless it is behind that.
 func (s segment) rewind(group string, millis int64) error {
+	// This creates the group if a consumer's first request would. Otherwise no consumer of it reads there.
+	_, err := s.svc.ask(s.topic, s.BrokerName, codec.ReqGetSubscriptionGroupConfig, &codec.GroupRequestHeader{Group: group})
+	if client.IsResponse(err, codec.RespSubscriptionGroupNotExist) {
+		return nil
+	} else if err != nil {
+		return err
+	}
 	at, err := s.search(millis)
 	if err != nil {
 		return err

@@ -152,6 +152,23 @@ func TestResetAroundAMoveReachesEveryMember(t *testing.T) {
 	}
 }
 
+func TestMoveAfterAResetNeedsNoGroupOnTheNextBroker(t *testing.T) {
+	for _, creates := range []bool{true, false} {
+		twoBrokers(t, fmt.Sprintln("autoCreateSubscriptionGroup =", creates), func(f *fleet) {
+			c := StaticClusterOf(f.T, f.a, f.b)
+			c.Send(c.A, "a")
+			Elapse(2 * time.Second)
+			resetTo(c.A, 0)
+			c.BeginMove(c.A, c.B)
+			c.Place(c.B, 100)
+			resetTo(c.A, 0)
+			require.Equal(f, creates, c.B.Groups.Get("g") != nil)
+			c.B.CreateGroup("g", nil)
+			require.Equal(f, []string{"a"}, resume(f.T, c.B))
+		})
+	}
+}
+
 func TestResetAcrossAMoveOutlastsAKillOfTheLeader(t *testing.T) {
 	afterAMove(t, func(f *fleet, c *StaticCluster) {
 		m := runConsumer(c.B, "one", body.Clustering, 1)
@@ -223,11 +240,12 @@ func TestResetOfAFormerBrokerIsPassedOnWhateverItsOffsetWas(t *testing.T) {
 			m := runConsumer(c.B, "one", body.Clustering, 1)
 			m.read()
 			m.autoCommit(m.at)
-			c.B.MustCall(codec.ReqDeleteSubscriptionGroup, &codec.DeleteSubscriptionGroupRequestHeader{GroupName: "g"}, nil)
-			require.NotEqual(f, codec.RespSuccess, resetQueue(c.A, 0, 1).Code)
-			c.B.CreateGroup("g", nil)
+			c.B.HangUpAndStop()
+			require.Contains(f, resetQueue(c.A, 0, 1).Remark, "the reset has not reached broker-b")
+			leader := Start(f.T, c.B.Setup)
+			Elapse(2 * time.Second)
 			Permitted(f, resetQueue(c.A, 0, 1))
-			require.Equal(f, []string{"b", "c", "d"}, m.read())
+			require.Equal(f, []string{"b", "c", "d"}, runConsumer(leader, "one", body.Clustering, m.at).read())
 		})
 	})
 	t.Run("broadcasting, which commits nothing", func(t *testing.T) {
