@@ -17,6 +17,8 @@ type StaticCluster struct {
 	epoch int64
 	items []body.LogicQueueMappingItem
 	A, B  *Instance
+	// ReleaseFirst makes moves as Skylark's mqadmin does. Java's tells the next leader first, and the former one only once.
+	ReleaseFirst bool
 }
 
 func NewStaticCluster(t *testing.T, conf string) *StaticCluster {
@@ -49,18 +51,23 @@ func (c *StaticCluster) tell(b *Instance, items []body.LogicQueueMappingItem) {
 	Permitted(c.t, b.Do(req))
 }
 
-// BeginMove and place are the steps of mqadmin remappingStaticTopic.
+// BeginMove and Place are the steps of mqadmin remappingStaticTopic.
 func (c *StaticCluster) BeginMove(from, to *Instance) {
 	c.epoch++
 	c.items = append(c.items, body.LogicQueueMappingItem{Gen: int32(c.epoch), QueueID: int32(c.epoch) + 1,
 		BrokerName: to.Options.Config.Broker().BrokerName, LogicOffset: -1, EndOffset: -1})
-	c.tell(to, c.items)
+	if !c.ReleaseFirst {
+		c.tell(to, c.items)
+	}
 	c.tell(from, c.items)
 }
 
 func (c *StaticCluster) Place(leader *Instance, at int64) {
 	c.items[len(c.items)-1].LogicOffset = at
 	c.tell(leader, c.items)
+	if c.ReleaseFirst {
+		c.tell(map[*Instance]*Instance{c.A: c.B, c.B: c.A}[leader], c.items)
+	}
 }
 
 // Send returns the logical offset, once the message can be read.

@@ -90,6 +90,9 @@ func (svc *Service) UpdateStaticTopic(c body.TopicConfig, d *body.TopicQueueMapp
 	if old := svc.o.Topics.Get(c.TopicName); old != nil {
 		c.Attributes = old.Config.Attributes
 	}
+	if err := svc.o.StaticQueues.HandOnResets(d); err != nil {
+		return err
+	}
 	if err := svc.storeStaticTopic(&c, d, force); err != nil {
 		if errors.Is(err, statictopic.ErrInvalid) {
 			return refusal.Newf(codec.RespInvalidParameter, "%v", err)
@@ -99,7 +102,8 @@ func (svc *Service) UpdateStaticTopic(c body.TopicConfig, d *body.TopicQueueMapp
 	if err := svc.o.StaticQueues.Seal(d.Topic); err != nil {
 		return err
 	}
-	return svc.o.StaticQueues.HandOnResets(d)
+	svc.o.StaticQueues.OfferResets(d)
+	return nil
 }
 
 // storeStaticTopic stores the mapping first, because the topic's registration carries it.

@@ -47,43 +47,39 @@ func (t *Table) Advance(q pop.GroupQueue, to codec.QueueOffset) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if r := t.held(q); r != nil && !r.Heard && r.Logical != nil && to > r.target() {
-		t.shorten(reader{GroupQueue: q}, r, to)
+		shorter := *r
+		if shorter.Logical = nil; to < 0 {
+			shorter.Logical = new(to - Earlier)
+		}
+		t.set(reader{GroupQueue: q}, &shorter)
 	}
 }
 
-// shorten has a reset lead back only to an offset, or not into the earlier segments at all. The caller holds mu.
-func (t *Table) shorten(who reader, r *reset, to codec.QueueOffset) {
-	shorter := *r
-	if shorter.Logical = nil; to < 0 {
-		shorter.Logical = new(to - Earlier)
-	}
-	t.set(who, &shorter)
-}
-
-// HandOn calls pass for each group that is owed a reset in a queue that this broker no longer leads. After that, the reset
-// concerns only the physical queue.
-func (t *Table) HandOn(topic string, queueID int32, pass func(group string) error) error {
-	byGroup := map[string][]reader{}
+// Owed returns the groups that are owed a reset in a queue.
+func (t *Table) Owed(topic string, queueID int32) (groups []string) {
 	for who := range t.readers() {
-		if who.Topic == topic && who.QueueID == queueID {
-			byGroup[who.Group] = append(byGroup[who.Group], who)
+		if who.Topic == topic && who.QueueID == queueID && t.isOwed(who) {
+			groups = append(groups, who.Group)
 		}
 	}
-	for group, readers := range byGroup {
-		if slices.ContainsFunc(readers, t.isOwed) {
-			if err := pass(group); err != nil {
-				return err
-			}
-		}
+	slices.Sort(groups)
+	return slices.Compact(groups)
+}
+
+// HandOn forgets a group's reset in a queue once pass has given it to the broker of the next segment.
+func (t *Table) HandOn(q pop.GroupQueue, pass func() error) error {
+	version := t.Version()
+	if err := pass(); err != nil {
+		return err
+	}
+	for who := range t.readers() {
 		t.mu.Lock()
-		for _, who := range readers {
-			if r := t.pending[who]; r != nil {
-				t.shorten(who, r, r.At)
-			}
+		if who.GroupQueue == q && t.Version() == version { // else it may be a newer reset
+			t.set(who, nil)
 		}
 		t.mu.Unlock()
 	}
-	return nil
+	return t.Save()
 }
 
 // isOwed reports whether a known reader has not heard of its reset.

@@ -1,6 +1,8 @@
 package static
 
 import (
+	"slices"
+
 	"skylark/broker/internal/resets"
 	"skylark/broker/pop"
 	"skylark/broker/statictopic"
@@ -34,10 +36,37 @@ func (svc *Service) PassOnReset(h *codec.ResetOffsetRequestHeader, after map[bod
 				continue
 			}
 			q := queueOf(topic, items)
-			if !svc.leavesMessages(q, i, h.Group, to) {
+			if !q.Segments[i+1].Placed() || !svc.leavesMessages(q, i, h.Group, to) {
 				continue
 			}
-			if err := svc.segment(q, i+1).passOn(h.Group, h.Timestamp); err != nil {
+			if err := svc.passOn(q, i, h.Group, h.Timestamp); err != nil {
+				return err
+			}
+		}
+	}
+	svc.OfferResets(d)
+	return nil
+}
+
+// A queue that moves takes along the resets that consumers have yet to hear of. The former leader owes that until it records
+// where the next segment begins. It may not be able to do so earlier, because the next leader can be the last to be told.
+
+// OfferResets hands on the resets of the queues that are leaving this broker, where the next leader can take them already.
+func (svc *Service) OfferResets(d *body.TopicQueueMappingDetail) {
+	for id, items := range d.HostedQueues {
+		_ = svc.handOn(d.Topic, id, items) // it is still owed
+	}
+}
+
+// HandOnResets must succeed before the broker stores a mapping, since that may end the move of a queue.
+func (svc *Service) HandOnResets(next *body.TopicQueueMappingDetail) error {
+	d := svc.o.Statics.Get(next.Topic)
+	if d == nil {
+		return nil
+	}
+	for id, was := range d.HostedQueues {
+		if _, place := segmentIn(next.HostedQueues[id], was[len(was)-1]); place >= 0 {
+			if err := svc.handOn(d.Topic, id, was); err != nil {
 				return err
 			}
 		}
@@ -45,29 +74,43 @@ func (svc *Service) PassOnReset(h *codec.ResetOffsetRequestHeader, after map[bod
 	return nil
 }
 
-// HandOnResets gives the next leader of each queue that is leaving this broker the resets that consumers have yet to hear of.
-func (svc *Service) HandOnResets(d *body.TopicQueueMappingDetail) error {
-	for _, items := range d.HostedQueues {
-		q, i := queueOf(d.Topic, items), len(items)-2
-		if i < 0 || !svc.IsLocal(q.Segments[i]) || q.Last().Placed() {
-			continue
-		}
-		if err := svc.o.Resets.HandOn(d.Topic, items[i].QueueID, func(group string) error {
-			return svc.segment(q, i+1).passOn(group, 0)
-		}); err != nil {
+// handOn does nothing unless the queue is leaving this broker.
+func (svc *Service) handOn(topic string, id int32, items []body.LogicQueueMappingItem) error {
+	q, i := queueOf(topic, items), len(items)-2
+	if i < 0 || !svc.IsLocal(q.Segments[i]) || q.Last().Placed() {
+		return nil
+	}
+	former, next := svc.segment(q, i), svc.segment(q, i+1)
+	groups := slices.DeleteFunc(svc.o.Resets.Owed(topic, former.QueueID), func(group string) bool {
+		at, _, _ := former.progress(group, false)
+		return !svc.leavesMessages(q, i, group, at)
+	})
+	if len(groups) == 0 {
+		return nil
+	}
+	if taken, _, err := svc.askSuccessor(topic, id, items[i+1]); err != nil {
+		return err
+	} else if !taken {
+		return wording.Errorf("%s does not have queue %d of the static topic %s yet", next.BrokerName, id, topic)
+	}
+	for _, group := range groups {
+		if err := svc.passOn(q, i, group, 0); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// passOn is rewind with an error for the operator.
-func (s segment) passOn(group string, millis int64) error {
-	if err := s.rewind(group, millis); err != nil {
-		return wording.Errorf("the reset has not reached %s, which has later messages of the static topic %s: %w",
-			s.BrokerName, s.topic, err)
-	}
-	return nil
+// passOn takes a group back in the segment after the local one at i. From then on, the consumers hear of the reset there.
+func (svc *Service) passOn(q *statictopic.Queue, i int, group string, millis int64) error {
+	return svc.o.Resets.HandOn(pop.GroupQueue{Topic: q.Topic, Group: group, QueueID: q.Segments[i].QueueID}, func() error {
+		next := svc.segment(q, i+1)
+		if err := next.rewind(group, millis); err != nil {
+			return wording.Errorf("the reset has not reached %s, which has later messages of the static topic %s: %w",
+				next.BrokerName, q.Topic, err)
+		}
+		return nil
+	})
 }
 
 // leavesMessages reports whether a group at an offset of the local segment i has messages left in it or, if that segment is

@@ -77,26 +77,44 @@ func (svc *Service) learnPlace(topic string, id int32) error {
 	if head.LogicOffset >= 0 || head.BrokerName == d.BrokerName {
 		return nil
 	}
-	answer, err := svc.ask(topic, head.BrokerName, codec.ReqGetTopicConfig,
+	_, place, err := svc.askSuccessor(topic, id, head)
+	if err != nil || place < 0 {
+		return err
+	}
+	if err := svc.handOn(topic, id, was); err != nil {
+		return err
+	}
+	return svc.o.Statics.Amend(topic, id, func(items []body.LogicQueueMappingItem) []body.LogicQueueMappingItem {
+		if i := slices.Index(items, head); i >= 0 {
+			items[i].LogicOffset = place
+		}
+		return items
+	})
+}
+
+// askSuccessor is segmentIn for the mapping of the segment's broker.
+func (svc *Service) askSuccessor(topic string, id int32, s body.LogicQueueMappingItem) (found bool, place int64, err error) {
+	answer, err := svc.ask(topic, s.BrokerName, codec.ReqGetTopicConfig,
 		&codec.TopicRequestHeader{TopicHeader: codec.TopicHeader{Logical: new(true)}, Topic: topic})
 	var theirs body.TopicConfigAndQueueMapping
 	if err == nil {
 		err = body.Decode(answer.Body, &theirs)
 	}
 	if err != nil || theirs.MappingDetail == nil {
-		return err
+		return false, -1, err
 	}
-	for _, it := range theirs.MappingDetail.HostedQueues[id] {
-		if it.Gen == head.Gen && it.BrokerName == head.BrokerName && it.LogicOffset >= 0 {
-			return svc.o.Statics.Amend(topic, id, func(items []body.LogicQueueMappingItem) []body.LogicQueueMappingItem {
-				if i := slices.Index(items, head); i >= 0 {
-					items[i].LogicOffset = it.LogicOffset
-				}
-				return items
-			})
+	found, place = segmentIn(theirs.MappingDetail.HostedQueues[id], s)
+	return found, place, nil
+}
+
+// segmentIn reports whether a queue's list has a segment, and that one's first logical offset there, or -1.
+func segmentIn(items []body.LogicQueueMappingItem, s body.LogicQueueMappingItem) (found bool, place int64) {
+	for _, it := range items {
+		if it.Gen == s.Gen && it.BrokerName == s.BrokerName {
+			return true, it.LogicOffset
 		}
 	}
-	return nil
+	return false, -1
 }
 
 // Trim drops a queue's first segment on another broker once it is empty, so that the broker can be retired. Groups that

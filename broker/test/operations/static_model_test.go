@@ -94,9 +94,14 @@ func (m *staticModel) step(name string) {
 		}
 	case "move":
 		m.moves++
+		meanwhile := []string{"pop", "restart", "kill", "reset", "send"}
+		if m.c.ReleaseFirst = m.rnd.IntN(2) == 0; m.c.ReleaseFirst {
+			m.tell(" release first")
+			meanwhile = meanwhile[:4] // no broker takes sends
+		}
 		m.c.BeginMove(leader, m.broker(m.moves))
 		if i == 0 {
-			m.step([]string{"send", "pop", "restart", "kill", "reset"}[m.rnd.IntN(5)])
+			m.step(meanwhile[m.rnd.IntN(len(meanwhile))])
 			m.tell("\nplace")
 		}
 		m.c.Place(m.broker(m.moves), int64(m.moves)*1000)

@@ -119,7 +119,8 @@ func TestResetLeadsAConsumerBackFromAMiddleSegment(t *testing.T) {
 
 func TestResetAroundAMoveReachesEveryMember(t *testing.T) {
 	for _, model := range []body.MessageModel{body.Clustering, body.Broadcasting} {
-		for _, steps := range []string{"reset begin place", "begin reset place", "reset begin read place"} {
+		for _, steps := range []string{"reset begin place", "begin reset place", "reset begin read place",
+			"reset release place", "release reset place", "reset release kill place", "reset release take"} {
 			t.Run(fmt.Sprint(model, " ", steps), func(t *testing.T) {
 				afterAMove(t, func(f *fleet, c *StaticCluster) {
 					got := map[string][]string{"one": nil}
@@ -139,9 +140,27 @@ func TestResetAroundAMoveReachesEveryMember(t *testing.T) {
 						}
 					}
 					for step := range strings.FieldsSeq(steps) {
-						map[string]func(){"reset": func() { resetBoth(c, 0) }, "begin": func() { c.BeginMove(c.B, c.A) },
-							"place": func() { c.Place(c.A, 200) }, "read": read}[step]()
+						switch step {
+						case "reset":
+							resetBoth(c, 0)
+						case "begin", "release":
+							c.ReleaseFirst = step == "release"
+							c.BeginMove(c.B, c.A)
+						case "place":
+							c.Place(c.A, 200)
+						case "take": // the command is interrupted before it tells the former leader
+							c.ReleaseFirst = false
+							c.Place(c.A, 200)
+							Elapse(2 * time.Second)
+						case "kill":
+							c.B = c.B.Kill()
+							Elapse(2 * time.Second)
+						case "read":
+							read()
+						}
 					}
+					read()
+					Elapse(3 * time.Second) // the reset is not handed on twice
 					read()
 					for id := range members {
 						require.Equal(f, []string{"a", "b", "c", "d"}, got[id], id)

@@ -109,6 +109,15 @@ func (s *moveSite) requireAcked(repeats bool, leaders ...string) {
 	}
 }
 
+func TestMoveFollowsAReset(t *testing.T) {
+	s := newMoveSite(t)
+	s.offer()
+	s.play("updateSubGroup -c DefaultCluster -g g | success")
+	s.play("resetOffsetByTime -g g -t S -s 0 | broker-a")
+	require.NoError(t, s.move(s.plan("broker-c", "broker-a"), undisturbed))
+	s.requireAcked(false, "broker-c", "broker-a")
+}
+
 func TestSwapIsFinishedAfterAnyCall(t *testing.T) {
 	s, leaders := newMoveSite(t), []string{"broker-a", "broker-b"}
 	for cut, done := int32(1), false; !done; cut += short.Pick[int32](9, 1) {

@@ -357,6 +357,7 @@ export default {
   "group {} cannot pop: with a slash in its name it can have no topics for retries and dead letters": '消费组 {} 不能使用 POP：名称含斜杠，无法创建重试和死信主题',
   "topicFilterType is {}, not {} or {}": 'topicFilterType 为 {}，应为 {} 或 {}',
   "{}, which has a part of the static topic {}, has no master": '{} 持有静态主题 {} 的一部分，但没有主节点',
+  "{} does not have queue {} of the static topic {} yet": "{0} 尚未获得静态主题 {2} 的队列 {1}",
   "the reset has not reached {}, which has later messages of the static topic {}: {}":
     '重置未到达 {}，它持有静态主题 {} 中较晚的消息：{}',
   "route of the static topic {}: {}": '静态主题 {} 的路由：{}',
