@@ -2,14 +2,19 @@ package store
 
 import (
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"skylark/codec"
 	"skylark/internal/vfs"
+	"skylark/store/internal/base"
 	"skylark/store/internal/testutil"
 )
 
@@ -93,6 +98,97 @@ func TestNewMasterNumbersOnInATopicThatWasMadeAgain(t *testing.T) {
 			f(name, old, "lead", "delete")
 			f(name, old, "lead", "confirm", "delete")
 			f(name, old, "confirm", "lead", "delete")
+		}
+	}
+}
+
+// heir is a replica that takes its master's whole log at once, and learns the rest step by step.
+type heir struct {
+	*testing.T
+	*MessageStore
+	fs     *vfs.MemFS
+	layout func(*Options)
+	kind   atomic.Int32 // of T in the replica's table of topics
+}
+
+func withHeirs(t *testing.T, name string, kind CQType, f func(t *testing.T, h *heir)) {
+	layouts := map[string]func(*Options){"files": func(*Options) {}}
+	maps.Copy(layouts, queueStores)
+	for layoutName, layout := range layouts {
+		t.Run(name+" "+layoutName, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				h := &heir{T: t, fs: vfs.NewMem(), layout: layout}
+				h.kind.Store(int32(kind))
+				h.MessageStore = followerStore(t, h.options())
+				f(t, h)
+			})
+		})
+	}
+}
+
+func (h *heir) options() Options {
+	o := testOptions(h.fs, "/store")
+	o.FlushIntervalCommitLog, o.FlushIntervalConsumeQueue = time.Second, time.Second
+	h.layout(&o)
+	o.ConfirmedOnly, o.QueueType = true, func(string) CQType { return CQType(h.kind.Load()) }
+	return o
+}
+
+func (h *heir) confirm(to PhyOffset) {
+	h.ConfirmTo(to)
+	synctest.Wait()
+	require.Equal(h, to, h.DispatchedWhere())
+}
+
+// requireQueue checks queue 0 of T now, after a kill and after a stop.
+func (h *heir) requireQueue(want map[QueueOffset]string) {
+	for _, fs := range []*vfs.MemFS{h.fs.CloneAll(), h.fs, nil} {
+		require.Equal(h, want, consume(h, h.MessageStore, base.QueueKey{Topic: "T"}))
+		if closeStore(h.T, h.MessageStore); fs != nil {
+			h.fs = fs
+			h.MessageStore = openStore(h.T, h.options())
+			h.confirm(h.MaxPhyOffset())
+		}
+	}
+}
+
+// A mirror copies a deleted topic anew from its source's first message, so no record at offset 0 ends the old queue.
+func TestLateDeletionKeepsTheCopiesOfTheNewTopic(t *testing.T) {
+	for _, first := range []QueueOffset{1, 3, 4, 6} {
+		for _, steps := range []string{"delete confirm lead", "confirm delete lead", "confirm lead delete",
+			"lead delete confirm", "lead confirm delete"} {
+			withHeirs(t, fmt.Sprint(first, " ", steps), SimpleCQ, func(t *testing.T, h *heir) {
+				o := testOptions(vfs.NewMem(), "/store")
+				o.FlushIntervalCommitLog, o.FlushIntervalConsumeQueue = time.Second, time.Second
+				master := openStore(t, o)
+				for at := range QueueOffset(4) {
+					mustCopy(t, master, copyOf("T", at, 1))
+				}
+				require.NoError(t, master.DeleteTopic("T"))
+				want, deleted := map[QueueOffset]string{}, master.DeletedBefore("T")
+				for _, m := range []codec.Message{copyOf("T", first, 2), copyOf("T", first+1, 2)} {
+					mustCopy(t, master, m)
+					want[m.QueueOffset] = string(m.Body)
+				}
+				for i := range 20 { // a recovery reads only the last files
+					elapse(10 * time.Second)
+					mustPut(t, master, testMessage("Other", int32(i%4), strings.Repeat(".", 4000)))
+				}
+				copyLog(t, master, h.MessageStore, 0, 4096, rand.New(rand.NewPCG(1, 1)))
+				h.confirm(deleted)
+				for step := range strings.FieldsSeq(steps) {
+					map[string]func(){"lead": func() { require.NoError(t, h.Lead()) },
+						"confirm": func() { h.confirm(h.MaxPhyOffset()); elapse(2 * time.Minute) },
+						"delete":  func() { require.NoError(t, h.DeleteTopicBefore("T", deleted)) }}[step]()
+				}
+				o = h.options()
+				o.FS, o.ConfirmedOnly = h.fs.CloneAll(), false
+				killed := openStore(t, o)
+				require.Equal(t, want, consume(t, killed, base.QueueKey{Topic: "T"}))
+				want[first+2] = "own"
+				h.confirm(mustPut(t, h.MessageStore, testMessage("T", 0, "own")).EndOffset)
+				h.requireQueue(want)
+			})
 		}
 	}
 }

@@ -29,6 +29,9 @@ func (t *Table) Add(d *record.Dispatch, mayWait bool, added queue.AddedFunc) err
 		}
 	case errors.Is(err, errQueueOrder) || errors.Is(err, queue.ErrTopicName):
 		t.log.Error("record left out of its queue", "phyOffset", d.PhyOffset, "err", err)
+		if cq != nil {
+			cq.leftOut = true
+		}
 		return nil
 	}
 	return err
