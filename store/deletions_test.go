@@ -193,6 +193,42 @@ func TestLateDeletionKeepsTheCopiesOfTheNewTopic(t *testing.T) {
 	}
 }
 
+// A new master numbers its queues before its tables get the unconfirmed end of the log, which may define a topic.
+func TestNewMasterTakesTheQueueTypeOfATopicThatItInherits(t *testing.T) {
+	for _, kinds := range [][2]CQType{{CQUnknown, BatchCQ}, {SimpleCQ, BatchCQ}, {BatchCQ, SimpleCQ}} {
+		withHeirs(t, fmt.Sprint(kinds), kinds[0], func(t *testing.T, h *heir) {
+			o, kind := testOptions(vfs.NewMem(), "/store"), kinds[0]
+			o.QueueType = func(string) CQType { return kind }
+			master := openStore(t, o)
+			put := func(s *MessageStore, body string) PutResult {
+				m := testMessage("T", 0, body)
+				if kind == BatchCQ {
+					m.SysFlag, m.Properties = codec.SysFlagInnerBatch, codec.AppendProperty(nil, codec.PropInnerNum, "3")
+				}
+				return mustPut(t, s, m)
+			}
+			if kind != CQUnknown {
+				put(master, "old")
+				synctest.Wait()
+				require.NoError(t, master.DeleteTopic("T"))
+			}
+			kind = kinds[1]
+			put(master, "first")
+			copyLog(t, master, h.MessageStore, 0, 4096, rand.New(rand.NewPCG(1, 1)))
+			h.confirm(master.DeletedBefore("T"))
+
+			require.NoError(t, h.Lead())
+			require.NoError(t, h.DeleteTopicBefore("T", master.DeletedBefore("T")))
+			h.kind.Store(int32(kind))
+			h.confirm(h.MaxPhyOffset())
+			second := put(h.MessageStore, "second")
+			require.Equal(t, master.NextOffset("T", 0), second.QueueOffset)
+			h.confirm(second.EndOffset)
+			h.requireQueue(map[QueueOffset]string{0: "first", second.QueueOffset: "second"})
+		})
+	}
+}
+
 func TestDeletionOfALightQueueExpiresWithTheLog(t *testing.T) {
 	s, _ := cleanStore(t, vfs.NewMem(), nil)
 	for _, name := range []string{"%LMQ%old", "%LMQ%new"} {

@@ -44,6 +44,15 @@ func (t *Table) putTo(topic []byte, queueID int32, q int64, d *record.Dispatch, 
 	if deleted := t.deleted.all(); len(deleted) > 0 && d.PhyOffset < deleted[string(topic)] {
 		return nil, nil
 	}
+	if d.PhyOffset < t.inheritedTo && cq != nil && cq.topic.hasWrongKind() {
+		if !mayWait {
+			return nil, base.ErrWouldWait
+		}
+		if err := t.changeKind(cq.topic); err != nil {
+			return nil, err
+		}
+		cq = t.findBytes(topic, queueID)
+	}
 	// Light queues have no units, as in Java.
 	withUnit := t.o.EnableConsumeQueueExt && !t.o.Live().PauseConsumeQueueExt && bytes.Equal(topic, d.Topic)
 	if !mayWait && (cq == nil || d.Filled > 1 || !cq.appendsAtOnce(q) ||

@@ -2,6 +2,7 @@ package queuetable
 
 import (
 	"errors"
+	"slices"
 
 	"skylark/codec"
 	"skylark/store/internal/base"
@@ -20,6 +21,28 @@ func (t *Table) kindOf(topic string) base.QueueKind {
 		return base.BatchKind
 	}
 	return base.SimpleKind
+}
+
+// hasWrongKind reports whether a topic without entries is not of the kind that the broker knows. A new master numbers the
+// records that it inherits before its tables have the topics that the same part of the log defines.
+func (tq *topicQueues) hasWrongKind() bool {
+	if kind := tq.table.o.QueueType(tq.name); kind == tq.kind || kind == base.UnknownKind {
+		return false
+	}
+	return !slices.ContainsFunc(tq.list(), func(cq *Queue) bool { return cq.maxOffset.Load() > 0 })
+}
+
+// changeKind makes the empty queues of a topic anew, with the same next offsets. The caller holds writeMu.
+func (t *Table) changeKind(tq *topicQueues) error {
+	t.ioMu.Lock()
+	defer t.ioMu.Unlock()
+	t.cl.StopPuts(func() {
+		t.forget(tq.name)
+		for cq := range tq.queues {
+			t.findOrCreate(tq.name, cq.QueueID).Next.Set(cq.Next.Load())
+		}
+	})
+	return t.removeQueues(tq)
 }
 
 // loadKind finds the queues of a kind.
