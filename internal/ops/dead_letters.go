@@ -97,8 +97,15 @@ func (s *Session) laterCopies(ctx context.Context, d *Message, topic string) ([]
 	q.Span.From = d.Stored.Add(-time.Second).UnixMilli() // the index has whole seconds
 	copies, err := s.Search(ctx, Only(d.At), q)
 	return slices.DeleteFunc(copies, func(c *Message) bool {
-		return c.ID != d.ID || d.differs(c) || c.Record.PhyOffset <= d.Record.PhyOffset || c.Stored.Before(d.Stored)
+		return !d.resentAs(c) || c.Record.PhyOffset <= d.Record.PhyOffset || c.Stored.Before(d.Stored)
 	}), err
+}
+
+// resentAs is stricter than differs, since several messages can have one id and a resend changes none of these fields.
+func (m *Message) resentAs(c *Message) bool {
+	origin, has := m.Properties[codec.PropOriginMessageID] // otherwise the resend may add one
+	return c.ID == m.ID && !m.differs(c) && c.Record.BodyCRC == m.Record.BodyCRC && c.Born.Equal(m.Born) &&
+		(!has || c.Properties[codec.PropOriginMessageID] == origin)
 }
 
 // ResendArgs select the dead letters to deliver again.

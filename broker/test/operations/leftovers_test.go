@@ -354,6 +354,45 @@ func TestBulkResendToTopicsWaitsAtALetterWhoseTopicIsGone(t *testing.T) {
 	})
 }
 
+// Java's producer keeps the id of a message object that is sent again, and older brokers give a whole batch one id.
+func TestBulkResendTellsLettersWithOneIDApart(t *testing.T) {
+	f := func(name string, compressed bool, texts ...string) {
+		t.Run(name, func(t *testing.T) {
+			twoBrokers(t, "", func(f *fleet) {
+				for _, text := range texts {
+					data, sysFlag, err := codec.CompressBody([]byte(text), codec.SysFlagCompressionZlib, 5)
+					if require.NoError(f, err); !compressed {
+						data, sysFlag = []byte(text), 0
+					}
+					sent := f.a.Do(SendWith("T", data, func(h *codec.SendMessageHeader) {
+						h.SysFlag, h.Properties = sysFlag, codec.Field{Value: []byte(Uniq("id"))}
+					}))
+					Permitted(f, f.a.SendBack("g", LogOffset(f.T, sent), -1, nil))
+					Elapse(time.Millisecond)
+					f.a.MustAck(f.a.PopN("T", 1, time.Hour)[0])
+				}
+				first := f.a.Store().QueueEntries(codec.DLQTopic("g"), 0, 0, 1)[0].PhyOffset
+				f.a.MustCall(codec.ReqResendToPop, &codec.ConsumerSendMsgBackRequestHeader{Group: "g", Offset: first}, nil)
+				require.Len(f, f.listedAsDead(), len(texts)-1)
+				f.must("dlq resend", "group=g")
+				require.Len(f, f.popAll("T"), len(texts))
+			})
+		})
+	}
+	f("compressed", true, "a", "b", "c")
+	f("equal bodies", false, "a", "a", "a")
+}
+
+func TestSingleResendIsListedForALetterWithoutAnOriginID(t *testing.T) {
+	twoBrokers(t, "", func(f *fleet) {
+		f.a.CreateTopic(codec.DLQTopic("g"), 1, 6)
+		f.a.MustSend(codec.DLQTopic("g"), 0, Uniq("id")+"\x02RETRY_TOPIC\x01T", "m")
+		require.Equal(f, []string{"id"}, f.listedAsDead())
+		f.must("dlq resend", "group=g ids=id")
+		require.Empty(f, f.listedAsDead())
+	})
+}
+
 func TestBulkResendTakesNoRetryForAResend(t *testing.T) {
 	twoBrokers(t, "", func(f *fleet) {
 		Permitted(f, f.a.SendBack("g", LogOffset(f.T, f.a.MustSend("T", 0, Uniq("id"), "m")), -1, nil))
