@@ -51,7 +51,7 @@ func TestReplicaAppliesADeletionEarlyOrLate(t *testing.T) {
 	}
 }
 
-// The messages of a topic that was made again may be unconfirmed when a replica leads, and the deletion may not be applied yet.
+// The messages of a topic that was made again may be unconfirmed when a replica leads, and the deletion not yet applied.
 func TestNewMasterNumbersOnInATopicThatWasMadeAgain(t *testing.T) {
 	f := func(name string, old int, steps ...string) {
 		t.Run(fmt.Sprint(name, old, steps), func(t *testing.T) {

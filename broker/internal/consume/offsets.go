@@ -168,8 +168,8 @@ func (svc *Service) QueryOffset(h *codec.QueryConsumerOffsetRequestHeader) (code
 	}
 }
 
-// PoppedUpTo returns the end of the log that must be confirmed before a pull consumer learns its group's offset in a queue, or
-// 0. A pop moves that offset at once. If a failover undid the pop, the consumer would still go on from there.
+// PoppedUpTo returns the end of the log that must be confirmed before a pull consumer learns its group's offset in a queue,
+// or 0. A pop moves that offset at once. If a failover undid the pop, the consumer would still go on from there.
 func (svc *Service) PoppedUpTo(group, topic string, queueID int32) codec.PhyOffset {
 	if !svc.o.Pop.Pops(topic, group, queueID) {
 		return 0

@@ -158,8 +158,8 @@ func (w *world) killWithLateLog() {
 	w.pass(w.someTime())
 }
 
-// strikeWhen waits for some background work of a master whose log is late, and then stops or kills it. The clients rest until
-// then, but for meanwhile.
+// strikeWhen waits for some background work of a master whose log is late, and then stops or kills it. The clients rest
+// until then, but for meanwhile.
 func (w *world) strikeWhen(master *machine, what string, meanwhile func(), begun func() bool) {
 	w.delayLog(master, lateLog)
 	for i, end := 0, time.Now().Add(moveTime); !begun(); i++ {

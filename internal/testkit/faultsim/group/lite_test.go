@@ -143,7 +143,8 @@ func (c *liteConsumer) check(name string, d delivery, before []delivery) {
 		c.failf("lite ack undone: %s of %s comes again", d.body, name)
 	}
 	life := t.sent[i].life
-	t.sent = slices.DeleteFunc(t.sent, func(m *liteMessage) bool { return m.life < life && !m.ackSent && !t.owes(m) }) // expired
+	expired := func(m *liteMessage) bool { return m.life < life && !m.ackSent && !t.owes(m) }
+	t.sent = slices.DeleteFunc(t.sent, expired)
 	for _, m := range t.sent {
 		if m.body == d.body {
 			t.begun = max(t.begun, m.life)

@@ -13,8 +13,8 @@ import (
 	"skylark/internal/shared/insight"
 )
 
-// moveTime is how long retries may take to reach another kind of consumer. After a forwarded pull of the retry topic, a master
-// waits for subscriptionExpiredTimeout.
+// moveTime is how long retries may take to reach another kind of consumer. After a forwarded pull of the retry topic, a
+// master waits for subscriptionExpiredTimeout.
 const moveTime = 15 * time.Minute
 
 var (
@@ -94,7 +94,8 @@ func (s *switcher) consume(failing int) {
 		}
 		return
 	}
-	member := &body.ConsumerData{GroupName: switchingPops.group, MessageModel: body.Clustering, ConsumeType: body.ConsumeActively}
+	member := &body.ConsumerData{GroupName: switchingPops.group, MessageModel: body.Clustering,
+		ConsumeType: body.ConsumeActively}
 	topics := []string{switchingPops.topic}
 	if s.kind == pushing {
 		member.ConsumeType, topics = body.ConsumePassively, append(topics, pushRetries)
