@@ -33,6 +33,16 @@ func (p Phrase) english() string {
 	return ""
 }
 
+// texts returns what Textf and what Countf write for a phrase, or nothing for a malformed one.
+func (p Phrase) texts() []string {
+	plain := p.english()
+	if plain == "" || len(p.Args) == 0 {
+		return nil
+	}
+	p.ID = singular(p.ID, func(prefix string) []string { return p.Args[:strings.Count(prefix, "{}")] })
+	return []string{plain, p.english()}
+}
+
 // Attach returns resp with the phrases of texts, an error or a Table, if req asks for them. It takes only those whose
 // whole text is in the remark or the JSON body, so the field reveals nothing that was cut off or left out.
 func Attach(req, resp *codec.Command, texts any) *codec.Command {
@@ -45,7 +55,7 @@ func Attach(req, resp *codec.Command, texts any) *codec.Command {
 		p := all[text]
 		item, _ := json.Marshal(p) // strings cannot fail
 		quoted, _ := json.Marshal(text)
-		if len(p.Args) > 0 && len(list)+len(item)+len(",]") <= maxFieldBytes && p.english() == text &&
+		if len(list)+len(item)+len(",]") <= maxFieldBytes && slices.Contains(p.texts(), text) &&
 			(strings.Contains(resp.Remark, text) || bytes.Contains(resp.Body, quoted[1:len(quoted)-1])) {
 			list = append(append(list, ','), item...)
 		}
@@ -71,7 +81,7 @@ func Read(resp *codec.Command) Table {
 	all, list := Table{}, []Phrase(nil)
 	if field := resp.Get(Field); len(field) <= maxFieldBytes && json.Unmarshal([]byte(field), &list) == nil {
 		for _, p := range list {
-			if text := p.english(); text != "" && len(p.Args) > 0 {
+			for _, text := range p.texts() {
 				all[text] = p
 			}
 		}

@@ -42,34 +42,48 @@ func Textf(format string, args ...any) *Text {
 	return t
 }
 
-// counted matches a verb of fmt, the plural that it counts, and a verb of English that depends on it.
-var counted = regexp.MustCompile(`%(?:d|\[\d\]v) (?:dead |more |unread )?(?:byte|group|letter|message|minute|queue|topic)` +
-	`(s are|s wait|s)\b`)
+// counted matches a verb of fmt or a slot of an id, the ending of the plural that it counts, and a verb of English that
+// depends on it.
+var counted = regexp.MustCompile(`(?:%d|%\[\d\]v|\{\}) (?:(?:consumer|dead|more|unread|write) )?` +
+	`(?:ack|byte|client|connection|group|letter|message|minute|offset|queue|record|retrie|subscription|topic|transaction)` +
+	`(s)\b(?:(?: of topic (?:%s|\{\}))? (are|were|wait)\b)?`)
 
-var singulars = map[string]string{"s are": " is", "s wait": " waits"}
+var singularVerbs = map[string]string{"are": "is", "were": "was", "wait": "waits"}
 
-// Countf is Textf with a singular after each count of 1. The id keeps the plural, so one translation serves all counts.
-// Since the id does not give the text then, it is not for texts that Attach sends.
-func Countf(format string, args ...any) *Text {
-	english := format
-	for _, m := range slices.Backward(counted.FindAllStringSubmatchIndex(format, -1)) {
-		if before := split(format[:m[2]], args).Args; len(before) > 0 && before[len(before)-1] == "1" {
-			english = english[:m[2]] + singulars[format[m[2]:m[3]]] + english[m[3]:]
+// singular returns a format or an id with a singular after each count of 1. argsOf gives the arguments of a prefix.
+func singular(template string, argsOf func(prefix string) []string) string {
+	text := template
+	for _, m := range slices.Backward(counted.FindAllStringSubmatchIndex(template, -1)) {
+		if args := argsOf(template[:m[2]]); len(args) == 0 || args[len(args)-1] != "1" {
+			continue
+		}
+		if m[4] >= 0 {
+			text = text[:m[4]] + singularVerbs[text[m[4]:m[5]]] + text[m[5]:]
+		}
+		if stem, ok := strings.CutSuffix(text[:m[2]], "retrie"); ok {
+			text = stem + "retry" + text[m[3]:]
+		} else {
+			text = text[:m[2]] + text[m[3]:]
 		}
 	}
-	t := Textf(english, args...)
-	if english != format {
-		t.phrase = split(format, args)
+	return text
+}
+
+// Countf is Textf with a singular after each count of 1. The id keeps the plural, so one translation serves all counts.
+func Countf(format string, args ...any) *Text {
+	t := Textf(format, args...)
+	if slices.Contains(t.phrase.Args, "1") {
+		t.error = fmt.Errorf(singular(format, func(prefix string) []string { return split(prefix, args).Args }), args...)
 	}
 	return t
 }
 
-// Errorf is Textf as an error.
-func Errorf(format string, args ...any) error { return Textf(format, args...) }
+// Errorf is Countf as an error.
+func Errorf(format string, args ...any) error { return Countf(format, args...) }
 
 // Wrapf wraps kind as "kind: detail", where the detail has an id of its own.
 func Wrapf(kind error, format string, args ...any) error {
-	return Textf("%w: %v", kind, Textf(format, args...))
+	return Textf("%w: %v", kind, Countf(format, args...))
 }
 
 // Join is a list with each item as an argument.
@@ -174,7 +188,7 @@ func (all Table) Take(from Table, texts ...string) {
 
 // Sprintf formats a text and adds its phrases.
 func (all Table) Sprintf(format string, args ...any) string {
-	t := Textf(format, args...)
+	t := Countf(format, args...)
 	all.Add(t)
 	return t.Error()
 }

@@ -91,3 +91,24 @@ func TestShortenedTextKeepsItsIDs(t *testing.T) {
 	f("%.4v", Table{"no 主": {"no {}", []string{"主"}}})
 	f("%.2v", Table{})
 }
+
+func TestCountOfOneHasASingularAndKeepsItsID(t *testing.T) {
+	f := func(want, id, format string, args ...any) {
+		t.Helper()
+		require.Equal(t, want, Table{}.Sprintf(format, args...))
+		require.EqualError(t, Wrapf(io.EOF, format, args...), "EOF: "+want)
+		err := Errorf(format, args...)
+		require.EqualError(t, err, want)
+		require.Equal(t, id, Read(respond(want, err))[want].ID)
+	}
+	f("topic 1 has 1 queue", "topic {} has {} queues", "topic %s has %d queues", "1", 1)
+	f("11 topics and 1 consumer group", "{} topics and {} consumer groups", "%d topics and %d consumer groups", 11, 1)
+	f("1 transaction is open", "{} transactions are open", "%d transactions are open", int64(1))
+	f("1 retry is left, 0 bytes", "{} retries are left, {} bytes", "%d retries are left, %d bytes", 1, 0)
+	f("1 dead letter was not resent", "{} dead letters were not resent", "%d dead letters were not resent", 1)
+	f("1 message of topic T waits here", "{} messages of topic {} wait here", "%d messages of topic %s wait here", 1, "T")
+}
+
+func TestPluralOfAnOlderServerKeepsItsID(t *testing.T) {
+	require.Equal(t, "{} queues", Read(respond("1 queues", Textf("%d queues", 1)))["1 queues"].ID)
+}

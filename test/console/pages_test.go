@@ -74,7 +74,7 @@ func TestPurgeAndRetention(t *testing.T) {
 	b.see("Settings .*reserve.time=2 Edit")
 	b.click("Purge")
 	b.click("Preview")
-	b.see("1 messages will be dropped, 0 of them unread")
+	b.see("1 message will be dropped, 0 of them unread")
 	b.click("Confirm")
 	c.AwaitAdmin("topic get orders", "messages: +0")
 }

@@ -34,9 +34,9 @@ func TestUserLimits(t *testing.T) {
 			var users []string
 			for text, attributes := range map[string]string{
 				"is limited to 2 messages": ``,
-				"is limited to 1 messages": `"max.send.rate":"1"`,
+				"is limited to 1 message ": `"max.send.rate":"1"`,
 				"is limited to 200 bytes":  `"max.send.rate":"unlimited","max.send.bytes":"200"`,
-				"may have 1 connections":   `"max.send.rate":"unlimited","max.connections":"1"`,
+				"may have 1 connection to": `"max.send.rate":"unlimited","max.connections":"1"`,
 			} {
 				user := fmt.Sprint(prefix, "_", len(users))
 				g.addUser(t, user, attributes, `{"resource":"Topic:*","actions":["Pub"],"decision":"Allow"},

@@ -102,6 +102,9 @@ func (r *Rates) Take(t *topic.Topic, req *produce.Request, messages int, millis 
 		case topicMessages:
 			owner, name = "topic ", t.Name
 		}
+		if c.perSecond == 1 {
+			unit = unit[:len(unit)-len("s")]
+		}
 		return refusal.New(codec.RespSystemBusy, rate.Remark+owner+name+" is limited to "+strconv.FormatInt(c.perSecond, 10)+
 			unit+" a second on this broker ("+attribute+")")
 	}

@@ -65,7 +65,7 @@ func TestRetriesOfAGroupThatBroadcastsBecomeDeadLetters(t *testing.T) {
 						&ops.DiagnoseArgs{GroupArgs: ops.GroupArgs{Group: "g"}, Window: "1s"})
 					require.NoError(f, err)
 					require.Len(f, d.Findings, 1)
-					require.Equal(f, "1 retries are left from clustering consumers", d.Findings[0].Detail)
+					require.Equal(f, "1 retry is left from clustering consumers", d.Findings[0].Detail)
 					beatFor(2*time.Minute, beat, pull)
 					require.Equal(f, []string{"m"}, f.a.DeadLetters("g"))
 					require.Zero(f, f.a.LagOf("g"))

@@ -55,6 +55,7 @@ func TestTopicSendLimit(t *testing.T) {
 		Permitted(t, b.Do(batchOfSize(t, 0, 50)))
 		<-time.After(40 * time.Second)
 		limited(t, b.Send("T", 0, "", []byte("m")), rate.SendRate)
+		limited(t, b.Send("T", 0, "", []byte("m")), "topic T is limited to 1 message a second")
 		b.LimitTopic("T", 2, "-max.send.rate")
 		b.SendN("T", 0, 3)
 		require.EqualValues(t, 64, b.Store().MaxOffset("T", 0))

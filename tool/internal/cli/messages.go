@@ -18,6 +18,7 @@ import (
 	"skylark/internal/cmdline/termjson"
 	"skylark/internal/jsondepth"
 	"skylark/internal/ops"
+	"skylark/internal/wording"
 )
 
 // list follows the cursor of an operation that returns an ops.Found, and prints the messages as they come.
@@ -101,7 +102,8 @@ func (l *listing) end(at *ops.Coverage) (err error) {
 		rest, _ := json.MarshalIndent(at, "", "  ") // numbers and base64
 		_, err = fmt.Fprintf(l.term.Out, "%s],%s\n", before, rest[1:])
 	case at.Cursor != "":
-		fmt.Fprintf(l.term.Err, "%d more messages are in the range; --limit 0 goes through all\n", at.Range-at.Scanned)
+		fmt.Fprintln(l.term.Err, wording.Countf("%d more messages are in the range; --limit 0 goes through all",
+			at.Range-at.Scanned))
 	}
 	return err
 }

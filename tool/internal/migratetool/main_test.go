@@ -64,7 +64,7 @@ func TestReadyStore(t *testing.T) {
 	require.Empty(t, r.Steps)
 	var text strings.Builder
 	r.print(&text)
-	for _, want := range []string{"1 topics", "1 subscriptions", "rebuilds them", "did you mean brokerName", "Ready"} {
+	for _, want := range []string{"1 topic and", "1 subscription\n", "rebuilds them", "did you mean brokerName", "Ready"} {
 		require.Contains(t, text.String(), want)
 	}
 }

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"io"
 	"strings"
+
+	"skylark/internal/wording"
 )
 
 // report is the result of a check.
@@ -21,7 +23,7 @@ type step struct {
 }
 
 func (r *report) carries(format string, args ...any) {
-	r.CarriesOver = append(r.CarriesOver, fmt.Sprintf(format, args...))
+	r.CarriesOver = append(r.CarriesOver, wording.Countf(format, args...).Error())
 }
 
 func (r *report) needs(problem string, commands ...string) {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"skylark/internal/cmdline/termjson"
+	"skylark/internal/wording"
 	"skylark/store"
 )
 
@@ -33,8 +34,8 @@ func printReport(w io.Writer, r *store.Report) {
 	if !isIntact(r) {
 		verdict = "DAMAGED"
 	}
-	fmt.Fprintf(w, "%d records from offset %d to %d, %d queues, after %s: %s\n", r.Records, r.MinPhyOffset, r.MaxPhyOffset,
-		r.Queues, stop, verdict)
+	fmt.Fprintln(w, wording.Countf("%d records from offset %d to %d, %d queues, after %s: %s", r.Records, r.MinPhyOffset,
+		r.MaxPhyOffset, r.Queues, stop, verdict))
 }
 
 func printFinding(w io.Writer, f store.Finding) {

@@ -5,10 +5,11 @@ import zh from './zh.js';
 
 export const language = (localStorage.language ?? navigator.language).startsWith('zh') ? 'zh-CN' : 'en';
 
-/** Translates a text and fills in {0}, {1} and so on. */
+/** Translates a text and fills in {0}, {1} and so on. In English, "messages" after a count of 1 becomes "message". */
 export function t(text, ...values) {
   const translated = language !== 'en' && Object.hasOwn(zh, text) ? zh[text] : text;
-  return translated.replace(/\{(\d)\}/g, (all, i) => values[i] ?? all);
+  const singular = (all, i, were) => String(values[i]) === '1' ? `{${i}} message${were ? ' was' : ''}` : all;
+  return translated.replace(/\{(\d)\} messages( were)?/g, singular).replace(/\{(\d)\}/g, (all, i) => values[i] ?? all);
 }
 
 const phrases = new Map(), maxPhrases = 100000;
