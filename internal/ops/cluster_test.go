@@ -32,6 +32,15 @@ func TestRoleOfASlaveIsNoDifference(t *testing.T) {
 	}
 }
 
+func TestOwnAddressesAndPathsAreNoDifference(t *testing.T) {
+	list := []ExplainedSetting{{Setting: Setting{Value: "a"}}, {Setting: Setting{Value: "b"}}}
+	for _, key := range []string{"brokerIP1", "bindAddress", "metricsPromExporterHost", "metricsPromExporterPort",
+		"authConfigPath", "readOnlyCommitLogStorePaths"} {
+		require.False(t, differs(key, list), key)
+	}
+	require.True(t, differs("namesrvAddr", list))
+}
+
 func TestSilentControllersMatterOnlyWithoutACount(t *testing.T) {
 	for total, want := range map[string]int{"": 1, "1": 1, "2": 0, "3": 0} {
 		s := NewSession(Target{})

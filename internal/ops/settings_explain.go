@@ -67,7 +67,7 @@ func hideSecret(key, value string) string {
 
 // identityKey matches the keys in which brokers are meant to differ.
 var identityKey = regexp.MustCompile(`^(broker(Name|Id|IP.|ConfigPath)|dLegerSelfId|storePath.*|.*[lL]isten(Port|Addr)|` +
-	`.*dvertiseAddr|networkAddrs)$`)
+	`.*dvertiseAddr|networkAddrs|bindAddress|metricsPromExporter(Host|Port)|authConfigPath|readOnlyCommitLogStorePaths)$`)
 
 func (s *Session) explainSettings(ctx context.Context, b Broker) (list []ExplainedSetting, _ error) {
 	req := Request(codec.ReqGetBrokerConfig, nil)
