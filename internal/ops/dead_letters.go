@@ -57,7 +57,11 @@ func (s *Session) ListDeadLetters(ctx context.Context, a *DeadLetterArgs) (*Foun
 	}
 	resent := map[body.MessageQueue]codec.QueueOffset{}
 	for _, q := range queues {
-		resent[body.MessageQueue{BrokerName: q.At.Name, QueueID: q.ID}], _ = s.committed(ctx, q, resendMarker)
+		mark, err := s.committed(ctx, q, resendMarker)
+		if err != nil {
+			s.warnf("resent dead letters may not be marked: %v", err)
+		}
+		resent[body.MessageQueue{BrokerName: q.At.Name, QueueID: q.ID}] = mark
 	}
 	page := &Found[DeadLetter]{[]DeadLetter{}, found.Coverage}
 	for _, m := range found.Items {

@@ -214,6 +214,22 @@ func TestEachMessageOfABatchHasItsOwnStory(t *testing.T) {
 	require.Equal(t, []bool{false, true}, []bool{letters()[0].ResentSingly, letters()[1].ResentSingly})
 }
 
+func TestDeadLetterListSaysWhenItCannotTellWhatWasResent(t *testing.T) {
+	s := newShell(t, skylarktest.WithCredentials("root", "secret"))
+	s.flags = " --access-key root --secret-key secret"
+	s.ok("group create g")
+	s.ok("topic create %DLQ%g -q 1")
+	s.ok("message send %DLQ%g lost")
+	s.ok("user create shop --password sesame")
+	s.ok("policy set shop Topic:%DLQ%g Sub,Get")
+	s.await("dlq list g --contains lost", "lost$")
+	_, _, stderr := s.try("dlq list g --contains lost")
+	require.NotContains(t, stderr, "warning")
+
+	s.flags = " --access-key shop --secret-key sesame"
+	s.ok("dlq list g --contains lost", "lost$", "^warning: resent dead letters may not be marked: .*Group:TOOLS_CONSUMER")
+}
+
 func TestADeadLetterBeyondTheIndexLimitDoesNotPassForConsumed(t *testing.T) {
 	s := newShell(t)
 	s.ok("topic create T -q 1")

@@ -269,6 +269,7 @@ export default {
   "give a topic or a group, not both": '只能指定主题或消费组之一',
   "the history lacks the share of {} for {} minutes: it is new or has restarted": '历史数据缺少 {} 的 {} 分钟：它是新加入的，或曾经重启',
   "no controller has listed the replicas of {}, so one that is down may be missing": '没有控制器列出 {} 的副本，已停机的副本可能未显示',
+  "resent dead letters may not be marked: {}": '已重发的死信可能没有标出：{}',
   "there was no time to look for single resends of all these dead letters": '未能及时查完这些死信是否已单独重发',
   "{} has only {} of its {} replicas (totalReplicas) registered": '{} 仅注册了 {} 个副本，应有 {} 个（totalReplicas）',
   "or dead: you may not read the dead letters": '也可能已成为死信：你无权读取死信',
