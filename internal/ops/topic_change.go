@@ -140,13 +140,16 @@ func (s *Session) planTopic(ctx context.Context, p *Plan, b Broker, spec *TopicS
 	if isOwnTopic(b, spec.Name) {
 		return Invalidf("topic %q belongs to the broker", spec.Name)
 	}
-	action := s.textf("create topic %s: %d queues, %s", spec.Name, h.ReadQueueNums, permText(h.Perm))
+	attributes := strings.TrimSpace(h.Attributes)
+	action := s.textf("create topic %s: %d queues, %s", spec.Name, h.ReadQueueNums,
+		strings.TrimSpace(permText(h.Perm)+" "+attributes))
 	// A queue goes if consumers no longer see it, or if it was only written and no longer is.
 	shrinks := old != nil && (h.ReadQueueNums < old.ReadQueueNums ||
 		max(h.ReadQueueNums, h.WriteQueueNums) < old.WriteQueueNums)
 	if old != nil {
-		action = s.textf("update topic %s: %s", spec.Name, differences(topicSpecOf(old), TopicSpec{Name: spec.Name,
-			Queues: &h.ReadQueueNums, WriteQueues: &h.WriteQueueNums, Perm: permText(h.Perm), Order: &h.Order}))
+		changes := differences(topicSpecOf(old), TopicSpec{Name: spec.Name, Queues: &h.ReadQueueNums,
+			WriteQueues: &h.WriteQueueNums, Perm: permText(h.Perm), Order: &h.Order})
+		action = s.textf("update topic %s: %s", spec.Name, strings.TrimSpace(changes+" "+attributes))
 		p.Destructive = p.Destructive || shrinks // hides the messages of the other queues
 	}
 	if h.WriteQueueNums > h.ReadQueueNums {
@@ -156,9 +159,6 @@ func (s *Session) planTopic(ctx context.Context, p *Plan, b Broker, spec *TopicS
 	loss, err := s.planRetention(ctx, p, b, spec, old)
 	if err != nil {
 		return err
-	}
-	if h.Attributes != "" {
-		action = s.textf("%s %s", action, strings.TrimSpace(h.Attributes))
 	}
 	if action = strings.TrimSpace(action); loss != "" {
 		action = s.textf("%s; %s", action, loss)

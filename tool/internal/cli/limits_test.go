@@ -27,7 +27,7 @@ func TestLimits(t *testing.T) {
 
 	file := s.ok("export", `max.send.rate: "500"`, `max.receive.rate: "50"`, `max.send.bytes: "9000"`)
 	require.NotContains(t, file, "other")
-	s.ok("topic update orders --attributes max.send.rate=")
+	s.ok("topic update orders --attributes max.send.rate=", "orders: -max.send.rate")
 	s.ok("group update billing --attributes max.receive.rate=", "billing: -max.receive.rate")
 	s.ok("user update shop --attributes max.send.bytes=")
 	require.NotContains(t, s.ok("export"), "max.")
