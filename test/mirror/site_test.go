@@ -257,7 +257,7 @@ func (s *site) offset(t require.TestingT, group, topic string, queue int32) code
 func (s *site) awaitSearch(mirror string) {
 	status := "mirror status " + mirror
 	s.AwaitAdmin(status, "state: +(finished|unproven)")
-	left := func() string { return regexp.MustCompile(`\d+ topics left`).FindString(s.Admin(status)) }
+	left := func() string { return regexp.MustCompile(`\d+ topics? left`).FindString(s.Admin(status)) }
 	for before := left(); before != ""; before = left() {
 		eventually(s, "one more topic is searched", func(c *assert.CollectT) {
 			out, err := s.TryAdmin(status)
