@@ -4,12 +4,14 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"skylark/codec"
@@ -109,6 +111,7 @@ type heir struct {
 	fs     *vfs.MemFS
 	layout func(*Options)
 	kind   atomic.Int32 // of T in the replica's table of topics
+	apply  func()       // what a state record does, if not nil
 }
 
 func withHeirs(t *testing.T, name string, kind CQType, f func(t *testing.T, h *heir)) {
@@ -130,14 +133,33 @@ func (h *heir) options() Options {
 	o := testOptions(h.fs, "/store")
 	o.FlushIntervalCommitLog, o.FlushIntervalConsumeQueue = time.Second, time.Second
 	h.layout(&o)
-	o.ConfirmedOnly, o.QueueType = true, func(string) CQType { return CQType(h.kind.Load()) }
+	o.ConfirmedOnly, o.QueueType = true, func(topic string) CQType { return kindOfT(topic, CQType(h.kind.Load())) }
+	o.Listener.Arrived = func(batch []Arrival) {
+		if h.apply != nil && slices.ContainsFunc(batch, func(a Arrival) bool { return a.Topic == codec.StateTopic }) {
+			h.apply()
+		}
+	}
 	return o
+}
+
+func kindOfT(topic string, kind CQType) CQType {
+	if topic != "T" {
+		return SimpleCQ
+	}
+	return kind
 }
 
 func (h *heir) confirm(to PhyOffset) {
 	h.ConfirmTo(to)
 	synctest.Wait()
 	require.Equal(h, to, h.DispatchedWhere())
+}
+
+func (h *heir) startAgain(fs *vfs.MemFS) {
+	closeStore(h.T, h.MessageStore)
+	h.fs = fs
+	h.MessageStore = followerStore(h.T, h.options())
+	h.confirm(h.MaxPhyOffset())
 }
 
 // requireQueue checks queue 0 of T now, after a kill and after a stop.
@@ -156,7 +178,7 @@ func (h *heir) requireQueue(want map[QueueOffset]string) {
 func TestLateDeletionKeepsTheCopiesOfTheNewTopic(t *testing.T) {
 	for _, first := range []QueueOffset{1, 3, 4, 6} {
 		for _, steps := range []string{"delete confirm lead", "confirm delete lead", "confirm lead delete",
-			"lead delete confirm", "lead confirm delete"} {
+			"lead delete confirm", "lead confirm delete", "confirm restart delete lead", "confirm kill delete lead"} {
 			withHeirs(t, fmt.Sprint(first, " ", steps), SimpleCQ, func(t *testing.T, h *heir) {
 				o := testOptions(vfs.NewMem(), "/store")
 				o.FlushIntervalCommitLog, o.FlushIntervalConsumeQueue = time.Second, time.Second
@@ -179,6 +201,8 @@ func TestLateDeletionKeepsTheCopiesOfTheNewTopic(t *testing.T) {
 				for step := range strings.FieldsSeq(steps) {
 					map[string]func(){"lead": func() { require.NoError(t, h.Lead()) },
 						"confirm": func() { h.confirm(h.MaxPhyOffset()); elapse(2 * time.Minute) },
+						"restart": func() { h.startAgain(h.fs) },
+						"kill":    func() { h.startAgain(h.fs.CloneAll()) },
 						"delete":  func() { require.NoError(t, h.DeleteTopicBefore("T", deleted)) }}[step]()
 				}
 				o = h.options()
@@ -195,10 +219,15 @@ func TestLateDeletionKeepsTheCopiesOfTheNewTopic(t *testing.T) {
 
 // A new master numbers its queues before its tables get the unconfirmed end of the log, which may define a topic.
 func TestNewMasterTakesTheQueueTypeOfATopicThatItInherits(t *testing.T) {
+	t.Run("applied before the dispatch", func(t *testing.T) { inheritTopic(t, true) })
+	t.Run("applied by the dispatch", func(t *testing.T) { inheritTopic(t, false) })
+}
+
+func inheritTopic(t *testing.T, early bool) {
 	for _, kinds := range [][2]CQType{{CQUnknown, BatchCQ}, {SimpleCQ, BatchCQ}, {BatchCQ, SimpleCQ}} {
 		withHeirs(t, fmt.Sprint(kinds), kinds[0], func(t *testing.T, h *heir) {
 			o, kind := testOptions(vfs.NewMem(), "/store"), kinds[0]
-			o.QueueType = func(string) CQType { return kind }
+			o.QueueType = func(topic string) CQType { return kindOfT(topic, kind) }
 			master := openStore(t, o)
 			put := func(s *MessageStore, body string) PutResult {
 				m := testMessage("T", 0, body)
@@ -213,14 +242,21 @@ func TestNewMasterTakesTheQueueTypeOfATopicThatItInherits(t *testing.T) {
 				require.NoError(t, master.DeleteTopic("T"))
 			}
 			kind = kinds[1]
+			mustPut(t, master, testMessage(codec.StateTopic, 0, "defines T"))
 			put(master, "first")
 			copyLog(t, master, h.MessageStore, 0, 4096, rand.New(rand.NewPCG(1, 1)))
 			h.confirm(master.DeletedBefore("T"))
 
 			require.NoError(t, h.Lead())
-			require.NoError(t, h.DeleteTopicBefore("T", master.DeletedBefore("T")))
-			h.kind.Store(int32(kind))
+			h.apply = func() {
+				assert.NoError(t, h.DeleteTopicBefore("T", master.DeletedBefore("T")))
+				h.kind.Store(int32(kind))
+			}
+			if early {
+				h.apply()
+			}
 			h.confirm(h.MaxPhyOffset())
+			h.apply = nil
 			second := put(h.MessageStore, "second")
 			require.Equal(t, master.NextOffset("T", 0), second.QueueOffset)
 			h.confirm(second.EndOffset)

@@ -100,6 +100,7 @@ func (s *MessageStore) Lead() error {
 			return err
 		}
 	}
+	s.reput.inherited.Store(int64(s.cl.WroteEnd()))
 	s.cl.Lead()
 	s.flags.Clear(base.FlagSlave)
 	for _, a := range s.archives.all {

@@ -29,7 +29,7 @@ const (
 	reputRetryInterval = time.Second
 )
 
-// errListenerWaits ends an assistant's run before a state record, which a slave's listener applies.
+// errListenerWaits ends an assistant's run before a state record of another master, which the listener applies.
 var errListenerWaits = errors.New("store: the listener may wait for this record")
 
 // reputMessageService gives the records of the CommitLog their ConsumeQueue entries and tells who waits for them (Java
@@ -60,6 +60,7 @@ type reputMessageService struct {
 	position   atomic.Int64 // every record before it has its entry
 	needs      atomic.Int64 // end of the next record, when what may be shown ended within it
 	dispatched atomic.Int64 // store time of the last record dispatched, ms
+	inherited  atomic.Int64 // end of the log when the store last began to lead
 
 	// mu is held for one run, by the service or by an assistant. What follows belongs to its holder.
 	mu       sync.Mutex
@@ -246,7 +247,8 @@ func (s *reputMessageService) writeEntries(end PhyOffset) (err error) {
 			s.record.SetTagsCode(s.o)
 			s.pending, s.walker.Stay = true, true
 		}
-		applied := string(s.record.Topic) == codec.StateTopic && s.cl.Following()
+		applied := string(s.record.Topic) == codec.StateTopic &&
+			(s.cl.Following() || int64(s.record.PhyOffset) < s.inherited.Load())
 		if applied && !s.mayWait {
 			return errListenerWaits
 		}

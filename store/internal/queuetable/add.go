@@ -29,9 +29,6 @@ func (t *Table) Add(d *record.Dispatch, mayWait bool, added queue.AddedFunc) err
 		}
 	case errors.Is(err, errQueueOrder) || errors.Is(err, queue.ErrTopicName):
 		t.log.Error("record left out of its queue", "phyOffset", d.PhyOffset, "err", err)
-		if cq != nil {
-			cq.leftOut = true
-		}
 		return nil
 	}
 	return err
@@ -70,7 +67,7 @@ func (t *Table) putTo(topic []byte, queueID int32, q int64, d *record.Dispatch, 
 		return cq, nil
 	}
 	if d.Copied {
-		if err := cq.beginWithCopy(q); err != nil {
+		if err := cq.beginWithCopy(q, d.PhyOffset); err != nil {
 			return cq, err
 		}
 	}
@@ -164,7 +161,7 @@ func (t *Table) numberBehind(d *record.Dispatch, topic []byte, queueID int32, q,
 		return
 	}
 	cq := t.findOrCreate(string(topic), queueID)
-	if q == 0 { // the queue may still have the entries of a deleted topic, which this record will replace
+	if q == 0 || d.Copied { // the queue may still have the entries of a deleted topic, which this record will replace
 		cq.Next.Set(0)
 	}
 	cq.Next.Set(max(q+count, cq.Next.Load()))

@@ -1,10 +1,19 @@
 package queuetable
 
-import "skylark/store/internal/queue"
+import (
+	"skylark/codec"
+	"skylark/store/internal/queue"
+)
 
-// beginWithCopy lets a queue without records begin at q. It may have been begun elsewhere by a copy that was cut off.
-func (cq *Queue) beginWithCopy(q int64) error {
-	if end := cq.maxOffset.Load(); cq.batch != nil || cq.maxPhy.Load() >= 0 || end == q || end == 0 {
+// beginWithCopy empties a queue that the copy at queue offset q and log offset at cannot continue. A queue without records may
+// have been begun elsewhere by a copy that was cut off. One with records belongs to a topic whose deletion is not applied yet,
+// since a master writes the copies of a queue in order and without holes.
+func (cq *Queue) beginWithCopy(q int64, at codec.PhyOffset) error {
+	_, end := cq.Bounds()
+	last := cq.maxPhy.Load()
+	misplaced := last < 0 && cq.batch == nil && end != q && end > 0
+	deleted := last >= 0 && int64(at) >= last && (q < end || cq.batch == nil && q-end > maxHoleEntries)
+	if !misplaced && !deleted {
 		return nil
 	}
 	cq.topic.table.generation.Add(1)

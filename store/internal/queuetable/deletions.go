@@ -55,8 +55,8 @@ func (d *deletedTopics) expire(start codec.PhyOffset) {
 }
 
 // detachBefore empties the queues of a topic that have no record behind end. The others were emptied when the first
-// record of the new topic, with queue offset 0, reached them. A mirror's queue can begin at any offset instead, so its
-// records may have been left out or have joined the old ones. Such a queue is emptied too, and the caller must refill it.
+// record of the new topic reached them, with a queue offset that was taken. A mirror's queue can begin at any offset, so its
+// records may have joined the old ones. Such a queue is emptied too, and the caller must refill it.
 // The caller holds writeMu.
 func (t *Table) detachBefore(topic string, end codec.PhyOffset) (whole, refill bool, err error) {
 	t.ioMu.Lock()
@@ -70,11 +70,10 @@ func (t *Table) detachBefore(topic string, end codec.PhyOffset) (whole, refill b
 	var old []*Queue
 	from := max(end, t.inheritedFrom)
 	for cq := range tq.queues {
-		newer := cq.maxPhy.Load() > int64(end)
-		if (newer || cq.leftOut) && cq.startsBefore(int64(end)) {
-			old, refill, from = append(old, cq), true, end
-		} else if !newer {
+		if cq.maxPhy.Load() <= int64(end) {
 			old = append(old, cq)
+		} else if cq.startsBefore(int64(end)) {
+			old, refill, from = append(old, cq), true, end
 		}
 	}
 	t.cl.StopPuts(func() {

@@ -41,8 +41,6 @@ type Queue struct {
 
 	// For recovery: entries are missing; the backend may have something behind the end.
 	damaged, untidy bool
-	// leftOut tells that a record did not fit behind the last entry; guarded by writeMu.
-	leftOut bool
 }
 
 func newQueue(tq *topicQueues, queueID int32) *Queue {
@@ -184,7 +182,7 @@ func (cq *Queue) reset() error {
 	if err := errors.Join(cq.Ext().reset(), cq.entries.remove()); err != nil {
 		return err
 	}
-	cq.untidy, cq.leftOut = false, false
+	cq.untidy = false
 	cq.endAt(0)
 	cq.CountReset()
 	cq.setSaved(checkpoint.QueueMark{})
