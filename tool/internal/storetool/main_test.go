@@ -217,6 +217,30 @@ func TestMissingLogFiles(t *testing.T) {
 	require.Contains(t, out, "commit log file is missing")
 }
 
+func TestALogOutsideTheStoreIsNotTakenForLost(t *testing.T) {
+	for _, leavesEmptyDirectory := range []bool{false, true} {
+		dir, _ := newStore(t)
+		log := filepath.Join(t.TempDir(), "log")
+		require.NoError(t, os.Rename(dir+"/commitlog", log))
+		if leavesEmptyDirectory {
+			require.NoError(t, os.Mkdir(dir+"/commitlog", 0o700))
+		}
+		before := files(t, dir)
+		for _, args := range [][]string{{"repair", "--yes"}, {"rebuild"}, {"verify"}, {"dump"}} {
+			_, errs := run(t, exitFailed, "", append(args, dir)...)
+			require.Contains(t, errs, "--commitlog "+dir+"/commitlog", args)
+		}
+		require.Equal(t, before, files(t, dir))
+		run(t, exitIntact, "", "verify", "--commitlog", log, dir)
+
+		out, _ := run(t, exitIntact, "", "repair", "--yes", "--commitlog", dir+"/commitlog", dir) // it is really lost
+		require.Contains(t, out, "give up its messages")
+	}
+	empty := t.TempDir()
+	require.NoError(t, open(t, empty).Close())
+	run(t, exitIntact, "", "verify", empty)
+}
+
 func TestDamagedTables(t *testing.T) {
 	dir, _ := newStore(t)
 	f := func(want int, namesAndTexts ...string) {

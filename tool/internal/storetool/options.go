@@ -56,7 +56,7 @@ func (c *command) configure() error {
 	if relErr == nil && filepath.IsLocal(inRoot) && !several {
 		o.CommitLogDir = path.Join(c.dir, inRoot)
 	} else if (o.CommitLogDir != "" || several) && c.commitLogDir == "" && !sameDirectory(c.dir, sc.StorePathRootDir) {
-		return fmt.Errorf("%s is not the storePathRootDir of %s; name its log with -commitlog", c.dir, c.configFile)
+		return fmt.Errorf("%s is not the storePathRootDir of %s; name its log with --commitlog", c.dir, c.configFile)
 	}
 	o.RootDir, o.CommitLogDir = c.dir, cmp.Or(c.commitLogDir, o.CommitLogDir)
 	o.DelayTagsCode, o.QueueType, o.CheckCRCOnRecover = levels.DueMillis, queueTypes(c.dir), true
@@ -75,10 +75,27 @@ func (c *command) configure() error {
 		o.KeyValueQueues = c.storeType == storeconf.KeyValueStoreType
 	}
 	c.store = store.Offline{Options: o}
+	if err := c.checkAssumedLog(); err != nil {
+		return err
+	}
 	if !c.quiet {
 		c.store.Progress = newProgress(c.stderr)
 	}
 	c.store.Others = tables{path.Join(c.dir, "config"), slog.New(slog.NewTextHandler(c.stderr, nil))}
+	return nil
+}
+
+// checkAssumedLog refuses a store whose log is not in the default place, unless a flag has named that place. The log is
+// probably intact in storePathCommitLog, and a repair would give it up.
+func (c *command) checkAssumedLog() error {
+	log := path.Join(c.dir, "commitlog")
+	if files, _ := os.ReadDir(log); c.configFile != "" || c.commitLogDir != "" || len(files) > 0 {
+		return nil
+	}
+	if report, err := c.store.Verify(); err == nil && report.NeedsRepair() { // the command itself reports an error
+		return fmt.Errorf("%s has no log files. Nothing was changed. If the broker sets storePathCommitLog, pass its "+
+			"configuration with -c FILE. If the log is really lost, confirm that with --commitlog %[1]s", log)
+	}
 	return nil
 }
 
