@@ -90,6 +90,7 @@ func (a *admission) newcomers(ctx context.Context, skip map[string]error) (list 
 		if !known {
 			state = topicState{State: wanted[name], Since: a.svc.o.Store.MaxPhyOffset(), Batch: isBatch(a.catalog.topics[name]),
 				Lite: isLite(a.catalog.topics[name]), Deleted: a.catalog.deletion(name)}
+			state.Undeleted = a.svc.o.Store.DeletedBefore(name) < state.Since
 		}
 		more := int(a.catalog.queues(name, state)) - len(state.Queues)
 		if more <= 0 || !state.copies() || skip[name] != nil {

@@ -49,7 +49,7 @@ func (r *runner) forgetDeleted() error {
 			continue
 		}
 		missing := o.Topics.Get(name) == nil && (r.created[name] || t.State == insight.Promoted)
-		if !missing && o.Store.DeletedBefore(name) <= t.Since {
+		if !missing && o.Store.DeletedBefore(name) < t.voidFrom() {
 			continue
 		}
 		gone[name] = true

@@ -55,6 +55,8 @@ type topicState struct {
 	// Since is the end of the log when the topic was taken in. A later deletion voids the rest.
 	Since  codec.PhyOffset `json:"since"`
 	Queues []queueState    `json:"queues"`
+	// Undeleted says that no deletion had the offset Since then. One that has it now came later, with no record in between.
+	Undeleted bool `json:"undeleted,omitempty"`
 	// Deleted is the source's log offset up to which deletions concern earlier topics of this name, or nil if it lists none.
 	Deleted *codec.PhyOffset `json:"deleted,omitempty"`
 	// Batch is the queue.type BatchCQ at the source.
@@ -77,6 +79,14 @@ type topicState struct {
 	Proven bool `json:"proven,omitempty"`
 	// ForcedAt is the end of the log when a forced promotion began.
 	ForcedAt codec.PhyOffset `json:"forcedAt,omitempty"`
+}
+
+// voidFrom is the least log offset of a deletion here that came after the topic was taken in.
+func (t topicState) voidFrom() codec.PhyOffset {
+	if t.Undeleted {
+		return t.Since
+	}
+	return t.Since + 1
 }
 
 type queueState struct {
@@ -351,13 +361,14 @@ func (t *table) startQueues(v *view, changes tablelog.Entries) (err error) {
 			}
 			for id, q := range state.Queues {
 				if q.Start > 0 {
-					ends[state.Since] = append(ends[state.Since], store.QueueEnd{Topic: topic, QueueID: int32(id), Next: q.Start})
+					at := state.voidFrom()
+					ends[at] = append(ends[at], store.QueueEnd{Topic: topic, QueueID: int32(id), Next: q.Start})
 				}
 			}
 		}
 	}
-	for since, list := range ends {
-		err = errors.Join(err, t.store.ContinueQueues(list, since+1))
+	for voidFrom, list := range ends {
+		err = errors.Join(err, t.store.ContinueQueues(list, voidFrom))
 	}
 	return err
 }

@@ -138,6 +138,29 @@ func TestMirrorStopsAQueueThatTheSourceHasChanged(t *testing.T) {
 	})
 }
 
+// The log does not grow while a mirror goes on with a topic that is complete, so the deletion has the offset of the admission.
+func TestMirrorCopiesAnewATopicDeletedBeforeTheLogHasGrown(t *testing.T) {
+	for name, hideDeletion := range map[string]func(target *Site){
+		"restart":   func(target *Site) { target.Instance = target.Kill() },
+		"recreated": func(target *Site) { target.CreateTopic("T", 2, 4) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			TwoSites(t, "", func(t *testing.T, source, target *Site) {
+				source.SendN("T", 0, 5)
+				target.Mirror(source.Creation())
+				target.Tell(insight.DeleteMirror)
+				target.Mirror(source.Creation())
+				target.RemoveTopic("T")
+				hideDeletion(target)
+				Elapse(SettleTime)
+				requireCopy(t, source, target, "T", 0, 5)
+				Elapse(SettleTime)
+				require.EqualValues(t, 5, target.MirrorStatus().Copied, "it is copied only once")
+			})
+		})
+	}
+}
+
 func TestMirrorPromotionAndTheWayBack(t *testing.T) {
 	TwoSites(t, "", func(t *testing.T, source, target *Site) {
 		source.SendN("T", 1, 3)
