@@ -218,7 +218,7 @@ func (s *Service) choose(to int64, youngest bool) (*plan, error) {
 	case len(ready) == 0:
 		return nil, wording.Errorf("%w: none has everything that was confirmed and is alive", ErrReplica)
 	default:
-		return nil, wording.Errorf("%w: %d has not, or is not alive; those that have everything: %v", ErrReplica, to, ready)
+		return nil, wording.Errorf("%w: %d is not a live replica in sync; those that are: %v", ErrReplica, to, ready)
 	}
 }
 

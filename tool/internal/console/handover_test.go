@@ -126,7 +126,7 @@ func TestRefusedHandoversAreTranslated(t *testing.T) {
 		}
 		require.Eventually(t, func() bool { return strings.HasSuffix(promote("10030").Error, "[2]") },
 			time.Minute, time.Second, "the slave joins the SyncStateSet")
-		f("10030", "handover: no replica can take over: 3 has not, or is not alive; those that have everything: [2]")
+		f("10030", "handover: no replica can take over: 3 is not a live replica in sync; those that are: [2]")
 		f("10020", "handover: the controllers did not elect the replica: CONTROLLER_ELECT_MASTER answered "+
 			"CONTROLLER_ELECT_MASTER_FAILED (2012): Failed to elect a new master: replica 2 is still copying what lies "+
 			"before its log")

@@ -585,7 +585,7 @@ export default {
   "{}: their answer was lost, and this broker is master: {}": '{}：控制器的应答丢失，此 Broker 仍是主节点：{}',
   "{}: {} is the master already": '{}：副本 {} 已是主节点',
   "{}: none has everything that was confirmed and is alive": '{}：没有存活且拥有全部已确认消息的副本',
-  "{}: {} has not, or is not alive; those that have everything: {}": '{}：副本 {} 未同步或已离线；已同步的副本：{}',
+  "{}: {} is not a live replica in sync; those that are: {}": '{}：副本 {} 未同步或已离线；已同步的副本：{}',
   "{}: replica {}: {}": '{}：副本 {}：{}',
   "{}: replica {} is incomplete, or does not copy the tables: {}": '{}：副本 {} 的数据不完整，或未复制元数据表：{}',
   "{}: replica {} does not say where its log ends": '{}：副本 {} 未告知其日志的末尾位置',
