@@ -138,7 +138,7 @@ func TestMirrorStopsAQueueThatTheSourceHasChanged(t *testing.T) {
 	})
 }
 
-// The log does not grow while a mirror goes on with a topic that is complete, so the deletion has the offset of the admission.
+// A mirror that goes on with a complete topic writes nothing, so the deletion has the log offset of the admission.
 func TestMirrorCopiesAnewATopicDeletedBeforeTheLogHasGrown(t *testing.T) {
 	for name, hideDeletion := range map[string]func(target *Site){
 		"restart":   func(target *Site) { target.Instance = target.Kill() },
