@@ -14,7 +14,7 @@ const Earlier codec.QueueOffset = -1 << 62
 
 // Back has the logical offsets of a reset that takes a group to before its queue's last move.
 type Back struct {
-	// From is the group's last commit, or To if that is unknown.
+	// From is the group's last commit, or negative if that is unknown.
 	From, To codec.QueueOffset
 }
 
@@ -22,6 +22,9 @@ type Back struct {
 func (b *Back) widen(old span, first codec.QueueOffset, last *reset) span {
 	if old.From > first {
 		return old
+	}
+	if b.From < 0 { // it can be anywhere in them, even beyond what the consumer has fetched, if the queue moved during a replay
+		return span{min(old.From, b.To+Earlier), max(old.To, first)}
 	}
 	if old.From = min(old.From, b.From+Earlier); old.To > first {
 		return old
@@ -82,10 +85,10 @@ func (t *Table) HandOn(q pop.GroupQueue, pass func() error) error {
 	return t.Save()
 }
 
-// isOwed reports whether a known reader has not heard of its reset.
+// isOwed reports whether a known reader has not heard of its reset, or is a lite pull consumer that may not have polled.
 func (t *Table) isOwed(who reader) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	r := t.pending[who]
-	return r != nil && who.clientID != latecomers && !r.Heard && t.counts(who, r)
+	return r != nil && who.clientID != latecomers && (!r.Heard || r.Lite != nil) && t.counts(who, r)
 }

@@ -179,5 +179,5 @@ func (svc *Service) Behind(physical pop.GroupQueue, at codec.QueueOffset, millis
 	if from, known := svc.realign(q, physical.Group); known {
 		return &resets.Back{From: from, To: to}
 	}
-	return &resets.Back{From: to, To: to}
+	return &resets.Back{From: -1, To: to}
 }

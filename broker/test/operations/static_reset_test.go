@@ -345,6 +345,45 @@ func TestLitePullConsumerFinishesAReplayBeforeAMove(t *testing.T) {
 	}
 }
 
+// The consumer has gone back and fetched a part of the replay, but commits its old offset until it polls.
+func TestMoveDuringAReplayOutlastsTheOldCommitsOfALitePullConsumer(t *testing.T) {
+	for _, releaseFirst := range []bool{false, true} {
+		for _, old := range []codec.QueueOffset{2, 3, 101} {
+			t.Run(fmt.Sprint(releaseFirst, old), func(t *testing.T) {
+				afterAMove(t, func(f *fleet, c *StaticCluster) {
+					fetchFirst := func(m *runningConsumer, from codec.QueueOffset) {
+						answer := m.Do(litePoll(from))
+						for answer.Code == codec.RespPullOffsetMoved {
+							answer = m.Do(litePoll(0))
+						}
+						require.Equal(f, "a", Bodies(t, answer)[0])
+					}
+					lag := func() int64 { return c.A.LagOf("g") + c.B.LagOf("g") }
+					m := runConsumer(c.B, "one", body.Clustering, 1)
+					m.read()
+					m.autoCommit(old)
+					resetBoth(c, 0)
+					fetchFirst(m, m.at)
+					c.ReleaseFirst = releaseFirst
+					c.BeginMove(c.B, c.A)
+					c.Place(c.A, 200)
+
+					m = runConsumer(c.A, "one", body.Clustering, 0)
+					m.autoCommit(old)
+					require.EqualValues(f, 4, lag())
+					fetchFirst(m, 1)
+					m.autoCommit(old)
+					require.EqualValues(f, 4, lag(), "it may not have polled")
+					c.Send(c.A, "e")
+					require.Equal(f, []string{"a", "b", "c", "d", "e"}, m.read())
+					m.autoCommit(m.at)
+					require.Zero(f, lag())
+				})
+			})
+		}
+	}
+}
+
 // A tool's reset reaches the leader once for each segment, and the consumer may follow each time.
 func TestRepeatedResetStillOutlastsTheOldCommitsOfALitePullConsumer(t *testing.T) {
 	for _, at := range []codec.QueueOffset{0, 1} {
