@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -174,30 +175,37 @@ func (h *heir) requireQueue(want map[QueueOffset]string) {
 	}
 }
 
+// copyAnew gives h the log of a mirror that has copied four messages of T, and after its deletion two from first on.
+// It is confirmed up to the deletion.
+func (h *heir) copyAnew(first QueueOffset) (want map[QueueOffset]string, deleted PhyOffset) {
+	o := testOptions(vfs.NewMem(), "/store")
+	o.FlushIntervalCommitLog, o.FlushIntervalConsumeQueue = time.Second, time.Second
+	master := openStore(h.T, o)
+	for at := range QueueOffset(4) {
+		mustCopy(h.T, master, copyOf("T", at, 1))
+	}
+	require.NoError(h, master.DeleteTopic("T"))
+	want, deleted = map[QueueOffset]string{}, master.DeletedBefore("T")
+	for _, m := range []codec.Message{copyOf("T", first, 2), copyOf("T", first+1, 2)} {
+		mustCopy(h.T, master, m)
+		want[m.QueueOffset] = string(m.Body)
+	}
+	for i := range 20 { // a recovery reads only the last files
+		elapse(10 * time.Second)
+		mustPut(h.T, master, testMessage("Other", int32(i%4), strings.Repeat(".", 4000)))
+	}
+	copyLog(h.T, master, h.MessageStore, 0, 4096, rand.New(rand.NewPCG(1, 1)))
+	h.confirm(deleted)
+	return want, deleted
+}
+
 // A mirror copies a deleted topic anew from its source's first message, so no record at offset 0 ends the old queue.
 func TestLateDeletionKeepsTheCopiesOfTheNewTopic(t *testing.T) {
 	for _, first := range []QueueOffset{1, 3, 4, 6} {
 		for _, steps := range []string{"delete confirm lead", "confirm delete lead", "confirm lead delete",
 			"lead delete confirm", "lead confirm delete", "confirm restart delete lead", "confirm kill delete lead"} {
 			withHeirs(t, fmt.Sprint(first, " ", steps), SimpleCQ, func(t *testing.T, h *heir) {
-				o := testOptions(vfs.NewMem(), "/store")
-				o.FlushIntervalCommitLog, o.FlushIntervalConsumeQueue = time.Second, time.Second
-				master := openStore(t, o)
-				for at := range QueueOffset(4) {
-					mustCopy(t, master, copyOf("T", at, 1))
-				}
-				require.NoError(t, master.DeleteTopic("T"))
-				want, deleted := map[QueueOffset]string{}, master.DeletedBefore("T")
-				for _, m := range []codec.Message{copyOf("T", first, 2), copyOf("T", first+1, 2)} {
-					mustCopy(t, master, m)
-					want[m.QueueOffset] = string(m.Body)
-				}
-				for i := range 20 { // a recovery reads only the last files
-					elapse(10 * time.Second)
-					mustPut(t, master, testMessage("Other", int32(i%4), strings.Repeat(".", 4000)))
-				}
-				copyLog(t, master, h.MessageStore, 0, 4096, rand.New(rand.NewPCG(1, 1)))
-				h.confirm(deleted)
+				want, deleted := h.copyAnew(first)
 				for step := range strings.FieldsSeq(steps) {
 					map[string]func(){"lead": func() { require.NoError(t, h.Lead()) },
 						"confirm": func() { h.confirm(h.MaxPhyOffset()); elapse(2 * time.Minute) },
@@ -205,7 +213,7 @@ func TestLateDeletionKeepsTheCopiesOfTheNewTopic(t *testing.T) {
 						"kill":    func() { h.startAgain(h.fs.CloneAll()) },
 						"delete":  func() { require.NoError(t, h.DeleteTopicBefore("T", deleted)) }}[step]()
 				}
-				o = h.options()
+				o := h.options()
 				o.FS, o.ConfirmedOnly = h.fs.CloneAll(), false
 				killed := openStore(t, o)
 				require.Equal(t, want, consume(t, killed, base.QueueKey{Topic: "T"}))
@@ -213,6 +221,55 @@ func TestLateDeletionKeepsTheCopiesOfTheNewTopic(t *testing.T) {
 				h.confirm(mustPut(t, h.MessageStore, testMessage("T", 0, "own")).EndOffset)
 				h.requireQueue(want)
 			})
+		}
+	}
+}
+
+// The caller repeats a deletion that has failed, and a broker repeats the last ones at its start.
+func TestInterruptedLateDeletionKeepsTheCopiesOfTheNewTopic(t *testing.T) {
+	for _, first := range []QueueOffset{1, 4, 6} {
+		f := func(name string, wait time.Duration, interrupt func(h *heir, deleted PhyOffset) []*vfs.MemFS) {
+			withHeirs(t, fmt.Sprint(name, " ", first, " ", wait), SimpleCQ, func(t *testing.T, h *heir) {
+				want, deleted := h.copyAnew(first)
+				h.confirm(h.MaxPhyOffset())
+				require.NoError(t, h.Flush())
+				elapse(wait)
+				for _, disk := range append([]*vfs.MemFS{nil}, interrupt(h, deleted)...) {
+					if disk != nil {
+						h.startAgain(disk)
+					}
+					require.NoError(t, h.DeleteTopicBefore("T", deleted))
+					require.Equal(t, want, consume(t, h.MessageStore, base.QueueKey{Topic: "T"}))
+					require.Equal(t, first, h.MinOffset("T", 0))
+				}
+				h.requireQueue(want)
+				closeStore(t, h.MessageStore)
+				report, err := (&Offline{Options: h.options()}).Verify()
+				require.NoError(t, err)
+				require.Empty(t, report.Findings)
+			})
+		}
+		fullDisk := func(h *heir, deleted PhyOffset) []*vfs.MemFS {
+			h.fs.SetLimit(1)
+			require.Error(h, h.DeleteTopicBefore("T", deleted))
+			h.fs.SetLimit(0)
+			return []*vfs.MemFS{h.fs.KillClone()}
+		}
+		crash := func(h *heir, deleted PhyOffset) (disks []*vfs.MemFS) {
+			var mu sync.Mutex
+			h.fs.FailSyncs(func(string) error {
+				mu.Lock()
+				defer mu.Unlock()
+				disks = append(disks, h.fs.KillClone(), h.fs.CrashClone(uint64(len(disks))))
+				return nil
+			})
+			require.NoError(h, h.DeleteTopicBefore("T", deleted))
+			h.fs.FailSyncs(nil)
+			return append(disks, h.fs.CrashClone(1))
+		}
+		for _, wait := range []time.Duration{0, 2 * time.Minute} { // the marks are saved each minute
+			f("full disk", wait, fullDisk)
+			f("crash", wait, crash)
 		}
 	}
 }

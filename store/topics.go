@@ -61,7 +61,7 @@ func (s *MessageStore) DeleteTopicBefore(topic string, end PhyOffset) error {
 	if end <= max(s.DeletedBefore(topic), s.cl.MinOffset()) {
 		return nil
 	}
-	return s.queues.DeleteBefore(topic, end, s.reput.where)
+	return s.queues.DeleteBefore(topic, end)
 }
 
 // LimitDeletions lowers the deletions that a former master made beyond the end of this log.

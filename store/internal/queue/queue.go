@@ -80,7 +80,7 @@ type Writer interface {
 	// DeleteTopic, DeleteBefore and LimitDeletions are durable when they return; see MessageStore.DeleteTopic,
 	// DeleteTopicBefore and LimitDeletions.
 	DeleteTopic(topic string) (hadQueues bool, err error)
-	DeleteBefore(topic string, end codec.PhyOffset, dispatched func() codec.PhyOffset) error
+	DeleteBefore(topic string, end codec.PhyOffset) error
 	LimitDeletions() error
 	// ForgetDeletions drops those that were made before the oldest record that is kept anywhere.
 	ForgetDeletions(before codec.PhyOffset)

@@ -8,7 +8,6 @@ import (
 	"sync/atomic"
 
 	"skylark/codec"
-	"skylark/internal/vfs"
 )
 
 // deletedTopics maps each deleted topic to the end of the log at its last deletion. Records of the topic below that offset
@@ -56,63 +55,54 @@ func (d *deletedTopics) expire(start codec.PhyOffset) {
 
 // detachBefore empties the queues of a topic that have no record behind end. The others were emptied when the first
 // record of the new topic reached them, with a queue offset that was taken. A mirror's queue can begin at any offset, so its
-// records may have joined the old ones. Such a queue is emptied too, and the caller must refill it.
-// The caller holds writeMu.
-func (t *Table) detachBefore(topic string, end codec.PhyOffset) (whole, refill bool, err error) {
-	t.ioMu.Lock()
-	defer t.ioMu.Unlock()
+// records may have joined the old ones. Those are then passed as if they had expired, which needs no write.
+func (t *Table) detachBefore(topic string, end codec.PhyOffset) (whole bool, err error) {
+	defer t.lockAll()()
 	defer t.generation.Add(1)
 	t.deleted.prepare(topic)(end)
 	tq := t.topic(topic)
 	if tq == nil {
-		return true, false, nil
+		return true, nil
 	}
-	var old []*Queue
-	from := max(end, t.inheritedFrom)
 	for cq := range tq.queues {
-		if cq.maxPhy.Load() <= int64(end) {
-			old = append(old, cq)
-		} else if cq.startsBefore(int64(end)) {
-			old, refill, from = append(old, cq), true, end
+		if cq.maxPhy.Load() > int64(end) {
+			cq.correctMin(int64(end))
 		}
 	}
+	var old []*Queue
 	t.cl.StopPuts(func() {
 		// A master may have records of these queues that are not confirmed yet. Those that it has inherited begin at offset 0,
 		// so they can end just where the old queue does.
-		undispatched := refill || from < t.inheritedTo
-		for _, cq := range old {
-			_, next := cq.Bounds()
-			undispatched = undispatched || cq.Next.Load() != next
-			cq.Next.Set(0)
+		undispatched := max(end, t.inheritedFrom) < t.inheritedTo
+		for _, cq := range tq.list() {
+			if _, next := cq.Bounds(); cq.maxPhy.Load() <= int64(end) {
+				undispatched = undispatched || cq.Next.Load() != next
+				cq.Next.Set(0)
+				old = append(old, cq)
+			}
 		}
 		if undispatched && len(old) > 0 && !t.cl.Following() {
-			err = t.numberOn(from)
+			err = t.numberOn(max(end, t.inheritedFrom))
 		}
 		numbered := slices.ContainsFunc(old, func(cq *Queue) bool { return cq.Next.Load() > 0 })
-		if whole = err == nil && !refill && !numbered && len(old) == len(tq.list()); whole {
+		if whole = err == nil && !numbered && len(old) == len(tq.list()); whole {
 			t.forget(topic)
 		}
 	})
 	if whole {
-		return true, false, t.removeQueues(tq)
+		return true, t.removeQueues(tq)
 	}
 	for _, cq := range old {
 		err = errors.Join(err, cq.reset())
 	}
-	return false, refill, err
+	return false, err
 }
 
 func (t *Table) Deletions() map[string]codec.PhyOffset { return t.deleted.all() }
 
-func (t *Table) DeleteBefore(topic string, end codec.PhyOffset, dispatched func() codec.PhyOffset) (err error) {
+func (t *Table) DeleteBefore(topic string, end codec.PhyOffset) error {
 	saves := t.mark.Saves()
-	var whole, refill bool
-	t.Exclusive(func() {
-		defer vfs.CatchFault(vfs.ArmFault(), &err)
-		if whole, refill, err = t.detachBefore(topic, end); refill && err == nil {
-			err = errors.Join(t.replay(end, dispatched(), t.dispatch), t.writeAll(false))
-		}
-	})
+	whole, err := t.detachBefore(topic, end)
 	if err != nil {
 		return err
 	}

@@ -22,7 +22,7 @@ func (cq *Queue) firstAlive(minPhy int64) (int64, queue.Ref) {
 	if from >= to || cq.maxPhy.Load() <= minPhy {
 		return to, queue.Ref{}
 	}
-	alive := func(e queue.Ref) bool { return e.PhyOffset >= minPhy && (e.PhyOffset > 0 || !e.IsBlank()) }
+	alive := func(e queue.Ref) bool { return e.PhyOffset > minPhy || e.PhyOffset == minPhy && !e.IsBlank() }
 	if e, ok := cq.Entry(from); !ok || !alive(e) {
 		from = cq.search(from, to, alive)
 	}

@@ -116,13 +116,13 @@ const maxStartSearches = 4096
 
 // setOffsets sets the next and the least offset of every queue; true if some of the latter are left to Expire.
 func (t *Table) setOffsets() (unexpired bool) {
-	minPhy, searches := int64(t.cl.MinOffset()), 0
+	minPhy, deleted, searches := int64(t.cl.MinOffset()), t.deleted.all(), 0
 	for cq := range t.Queues {
 		if t.complete.Load() && !cq.startsAtOrBehind(minPhy) {
 			searches++
 		}
-		if searches <= maxStartSearches {
-			cq.correctMin(minPhy)
+		if before := int64(deleted[cq.Topic]); searches <= maxStartSearches || before > minPhy {
+			cq.correctMin(max(minPhy, before)) // see detachBefore
 		}
 		_, end := cq.Bounds()
 		cq.Next.Set(end)

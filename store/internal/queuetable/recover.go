@@ -97,8 +97,10 @@ func (t *Table) recover(clean bool) error {
 				return err
 			}
 		}
-		if before, ok := t.deleted.all()[cq.Topic]; ok && cq.startsBefore(int64(before)) {
-			cq.damaged = false
+		before, deleted := t.deleted.all()[cq.Topic]
+		joined := min(mark.MaxPhy, cq.maxPhy.Load()) > int64(before) // see detachBefore
+		if deleted && !joined && cq.startsBefore(int64(before)) {
+			cq.damaged = cq.maxPhy.Load() > int64(before)
 			return cq.reset()
 		}
 		if mark.MaxPhy >= 0 && cq.maxOffset.Load() >= mark.MaxOffset {
