@@ -322,6 +322,45 @@ func inheritTopic(t *testing.T, early bool) {
 	}
 }
 
+// The marks may still have the end of a queue without records, which a deleted topic's namesake has begun anew.
+func TestKillKeepsTheEndOfAQueueThatWasBegunAnew(t *testing.T) {
+	f := func(kind CQType, first QueueOffset, restarted bool) {
+		withHeirs(t, fmt.Sprint(kind, first, restarted), kind, func(t *testing.T, h *heir) {
+			o := h.options()
+			o.FS, o.ConfirmedOnly = vfs.NewMem(), false
+			master, want := openStore(t, o), map[QueueOffset]string{}
+			for master.MaxPhyOffset() < PhyOffset(master.LogFileBytes()) {
+				mustPut(t, master, testMessage("Other", 0, strings.Repeat(".", 4000)))
+			}
+			follow := func() {
+				from := max(h.MaxPhyOffset(), PhyOffset(master.LogFileBytes())) // the first file has expired
+				copyLog(t, master, h.MessageStore, from, 4096, rand.New(rand.NewPCG(1, 1)))
+				h.confirm(master.MaxPhyOffset())
+			}
+			follow()
+			require.NoError(t, h.ContinueQueues([]QueueEnd{{"T", 0, 10}}, 1))
+			if restarted {
+				h.startAgain(h.fs)
+			}
+			for _, m := range []codec.Message{copyOf("T", first, 1), copyOf("T", first+1, 1)} {
+				mustCopy(t, master, m)
+				want[m.QueueOffset] = string(m.Body)
+				follow()
+				elapse(3 * time.Second)
+				h.startAgain(h.fs.CloneAll())
+				require.Equal(t, m.QueueOffset+1, h.MaxOffset("T", 0))
+			}
+			h.requireQueue(want)
+		})
+	}
+	for _, kind := range []CQType{SimpleCQ, BatchCQ} {
+		for _, first := range []QueueOffset{0, 2} {
+			f(kind, first, false)
+			f(kind, first, true)
+		}
+	}
+}
+
 func TestDeletionOfALightQueueExpiresWithTheLog(t *testing.T) {
 	s, _ := cleanStore(t, vfs.NewMem(), nil)
 	for _, name := range []string{"%LMQ%old", "%LMQ%new"} {

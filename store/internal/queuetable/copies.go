@@ -11,7 +11,7 @@ import (
 func (cq *Queue) beginWithCopy(q int64, at codec.PhyOffset) error {
 	_, end := cq.Bounds()
 	last := cq.maxPhy.Load()
-	misplaced := last < 0 && cq.batch == nil && end != q && end > 0
+	misplaced := last < 0 && (q < end || cq.batch == nil && q > end && end > 0)
 	deleted := last >= 0 && int64(at) >= last && (q < end || cq.batch == nil && q-end > maxHoleEntries)
 	if !misplaced && !deleted {
 		return nil

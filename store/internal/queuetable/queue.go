@@ -182,7 +182,9 @@ func (cq *Queue) reset() error {
 	if err := errors.Join(cq.Ext().reset(), cq.entries.remove()); err != nil {
 		return err
 	}
-	cq.untidy = false
+	if cq.untidy = false; cq.batch != nil {
+		cq.batch.from = 0
+	}
 	cq.endAt(0)
 	cq.CountReset()
 	cq.setSaved(checkpoint.QueueMark{})

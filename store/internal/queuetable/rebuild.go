@@ -86,6 +86,9 @@ func (t *Table) rebuild(clean bool, shown codec.PhyOffset) error {
 	for k, mark := range marks {
 		// Its last records have expired or are lost. Their offsets are not given again.
 		cq := t.Find(k.Topic, k.QueueID)
+		if cq.maxPhy.Load() > max(mark.MaxPhy, minPhy) {
+			continue // a newer record tells the end, which is lower if it has begun the queue anew
+		}
 		if mark.MaxPhy <= minPhy || mark.MaxPhy <= int64(shown) && cq.endsBefore(mark) {
 			if err := cq.numberOn(mark); err != nil {
 				return err
