@@ -322,6 +322,25 @@ func inheritTopic(t *testing.T, early bool) {
 	}
 }
 
+// A mirror's table begins the other queues of the topic before the dispatch has come to the inherited copy.
+func TestNewMasterTakesTheQueueTypeOfAMirroredTopicThatItInherits(t *testing.T) {
+	withHeirs(t, "", CQUnknown, func(t *testing.T, h *heir) {
+		o := testOptions(vfs.NewMem(), "/store")
+		o.QueueType = func(topic string) CQType { return kindOfT(topic, BatchCQ) }
+		master, m := openStore(t, o), copyOf("T", 5, 1)
+		m.SysFlag, m.Properties = codec.SysFlagInnerBatch, codec.AppendProperty(nil, codec.PropInnerNum, "3")
+		mustCopy(t, master, m)
+		copyLog(t, master, h.MessageStore, 0, 4096, rand.New(rand.NewPCG(1, 1)))
+
+		require.NoError(t, h.Lead())
+		h.kind.Store(int32(BatchCQ))
+		require.NoError(t, h.ContinueQueues([]QueueEnd{{"T", 0, 5}, {"T", 1, 7}}, 1))
+		h.confirm(h.MaxPhyOffset())
+		require.Equal(t, []QueueOffset{8, 7}, []QueueOffset{h.MaxOffset("T", 0), h.MaxOffset("T", 1)})
+		h.requireQueue(map[QueueOffset]string{5: string(m.Body)})
+	})
+}
+
 // The marks may still have the end of a queue without records, which a deleted topic's namesake has begun anew.
 func TestKillKeepsTheEndOfAQueueThatWasBegunAnew(t *testing.T) {
 	f := func(kind CQType, first QueueOffset, restarted bool) {

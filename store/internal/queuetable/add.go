@@ -173,6 +173,11 @@ func (t *Table) StartAt(k base.QueueKey, next int64, asOf codec.PhyOffset) error
 	if t.deleted.all()[k.Topic] >= asOf {
 		return nil
 	}
+	if tq := t.topic(k.Topic); tq != nil && tq.hasWrongKind() {
+		if err := t.changeKind(tq); err != nil {
+			return err
+		}
+	}
 	t.ioMu.Lock()
 	var cq *Queue
 	var err error
