@@ -365,6 +365,7 @@ func TestKillKeepsTheEndOfAQueueThatWasBegunAnew(t *testing.T) {
 				mustCopy(t, master, m)
 				want[m.QueueOffset] = string(m.Body)
 				follow()
+				require.Equal(t, want, consume(t, h.MessageStore, base.QueueKey{Topic: "T"}))
 				elapse(3 * time.Second)
 				h.startAgain(h.fs.CloneAll())
 				require.Equal(t, m.QueueOffset+1, h.MaxOffset("T", 0))
