@@ -78,7 +78,11 @@ func TestMissingLogIsRefusedUntilItIsGivenUp(t *testing.T) {
 		for _, fs := range []*vfs.MemFS{sp.stopped.CloneAll(), sp.killed.CloneAll()} {
 			require.NoError(t, fs.RemoveAll(name))
 			o, _ := damageOptions(fs)
-			requireRefused(t, o, name, "`skylark store repair /store`")
+			advice := "`skylark store repair /store`"
+			if lost.From == 0 {
+				advice = "`skylark store repair --commitlog /store/commitlog /store`"
+			}
+			requireRefused(t, o, name, advice)
 			report, err := (&Offline{Options: o}).Repair(func(*Report) bool { return true })
 			require.NoError(t, err)
 			require.False(t, report.NeedsRepair(), "%+v", report)

@@ -229,6 +229,8 @@ func (in *Inspection) refuseLoss() error {
 	repair := o.ToolCommand("repair")
 	switch {
 	case in.missingTo > 0 && len(in.logFiles) == 0:
+		// The tool gives a whole log up only if it is named.
+		repair = fmt.Sprintf("`skylark store repair --commitlog %s %s`", o.CommitLogDir, o.RootDir)
 		return &base.Refusal{Cause: fmt.Errorf("%w: the commit log %s is empty, but queues or checkpoints in %s refer to it",
 			base.ErrCorrupt,
 			o.CommitLogDir, o.RootDir), Advice: "Mount its volume or correct storePathCommitLog. To reset the store and give up " +

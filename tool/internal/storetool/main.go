@@ -3,6 +3,7 @@ package storetool
 
 import (
 	"bufio"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -95,7 +96,11 @@ func (c *command) verify() (bool, error) {
 	_, err = c.conclude(report, err)
 	return err == nil && isIntact(report), err
 }
+
 func (c *command) rebuild() (bool, error) {
+	if err := c.checkAssumedLog(); err != nil {
+		return false, err
+	}
 	if !c.store.Options.MessageIndexEnable && c.configFile == "" {
 		return false, errors.New("give the broker's configuration file with -c, so that the index can be rebuilt")
 	}
@@ -116,12 +121,15 @@ func (c *command) conclude(report *store.Report, err error) (intact bool, _ erro
 	}
 	printReport(c.stdout, report)
 	if report.NeedsRepair() {
-		fmt.Fprintln(c.stdout, "Run `skylark store repair` to apply these repairs.")
+		fmt.Fprintf(c.stdout, "%s.\n", cmp.Or(c.misplacedLog(report), "Run `skylark store repair` to apply these repairs"))
 	}
 	return !report.NeedsRepair(), nil
 }
 
 func (c *command) repair() (intact bool, _ error) {
+	if err := c.checkAssumedLog(); err != nil {
+		return false, err
+	}
 	var applied []store.Finding
 	report, err := c.store.Repair(func(plan *store.Report) bool {
 		if !c.json {

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -226,14 +227,26 @@ func TestALogOutsideTheStoreIsNotTakenForLost(t *testing.T) {
 			require.NoError(t, os.Mkdir(dir+"/commitlog", 0o700))
 		}
 		before := files(t, dir)
-		for _, args := range [][]string{{"repair", "--yes"}, {"rebuild"}, {"verify"}, {"dump"}} {
+		for _, args := range [][]string{{"repair", "--yes"}, {"rebuild"}} {
 			_, errs := run(t, exitFailed, "", append(args, dir)...)
 			require.Contains(t, errs, "--commitlog "+dir+"/commitlog", args)
 		}
+		out, _ := run(t, exitDamaged, "", "verify", dir)
+		require.Regexp(t, "-c FILE.*--commitlog "+regexp.QuoteMeta(dir), out)
+		require.NotContains(t, out, "to apply these repairs")
+		require.Contains(t, kinds(t, exitDamaged, "verify", dir), store.MissingLog)
+		run(t, exitIntact, "", "dump", dir)
 		require.Equal(t, before, files(t, dir))
 		run(t, exitIntact, "", "verify", "--commitlog", log, dir)
 
-		out, _ := run(t, exitIntact, "", "repair", "--yes", "--commitlog", dir+"/commitlog", dir) // it is really lost
+		// It is really lost, and the operator follows the broker's advice.
+		o, err := store.DetectOptions(store.DefaultOptions(dir))
+		require.NoError(t, err)
+		_, err = store.Open(o)
+		require.Error(t, err)
+		advice := regexp.MustCompile("`skylark store (.*)`").FindStringSubmatch(err.Error())
+		require.NotNil(t, advice, err)
+		out, _ = run(t, exitIntact, "yes\n", strings.Fields(advice[1])...)
 		require.Contains(t, out, "give up its messages")
 	}
 	empty := t.TempDir()

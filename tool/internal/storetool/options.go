@@ -2,11 +2,13 @@ package storetool
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"log/slog"
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"skylark/broker/schedule"
@@ -75,9 +77,6 @@ func (c *command) configure() error {
 		o.KeyValueQueues = c.storeType == storeconf.KeyValueStoreType
 	}
 	c.store = store.Offline{Options: o}
-	if err := c.checkAssumedLog(); err != nil {
-		return err
-	}
 	if !c.quiet {
 		c.store.Progress = newProgress(c.stderr)
 	}
@@ -85,16 +84,30 @@ func (c *command) configure() error {
 	return nil
 }
 
-// checkAssumedLog refuses a store whose log is not in the default place, unless a flag has named that place. The log is
-// probably intact in storePathCommitLog, and a repair would give it up.
+// assumesEmptyLog reports whether no flag names the log, and its default place has no files.
+func (c *command) assumesEmptyLog() bool {
+	files, _ := os.ReadDir(path.Join(c.dir, "commitlog"))
+	return c.configFile == "" && c.commitLogDir == "" && len(files) == 0
+}
+
+// misplacedLog is the advice for a report that misses such a log, and else empty. The log is probably intact in
+// storePathCommitLog, and a repair would give it up.
+func (c *command) misplacedLog(r *store.Report) string {
+	missing := func(f store.Finding) bool { return f.Kind == store.MissingLog }
+	if !c.assumesEmptyLog() || !slices.ContainsFunc(r.Findings, missing) {
+		return ""
+	}
+	return fmt.Sprintf("%s has no log files. If the broker sets storePathCommitLog, pass its configuration with -c FILE. "+
+		"If the log is really lost, run `skylark store repair --commitlog %[1]s %s`", path.Join(c.dir, "commitlog"), c.dir)
+}
+
+// checkAssumedLog refuses to change a store whose log may be elsewhere.
 func (c *command) checkAssumedLog() error {
-	log := path.Join(c.dir, "commitlog")
-	if files, _ := os.ReadDir(log); c.configFile != "" || c.commitLogDir != "" || len(files) > 0 {
+	if !c.assumesEmptyLog() {
 		return nil
 	}
-	if report, err := c.store.Verify(); err == nil && report.NeedsRepair() { // the command itself reports an error
-		return fmt.Errorf("%s has no log files. Nothing was changed. If the broker sets storePathCommitLog, pass its "+
-			"configuration with -c FILE. If the log is really lost, confirm that with --commitlog %[1]s", log)
+	if report, err := c.store.Verify(); err == nil && c.misplacedLog(report) != "" { // the command itself reports an error
+		return errors.New("nothing was changed: " + c.misplacedLog(report))
 	}
 	return nil
 }
