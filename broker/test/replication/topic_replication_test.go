@@ -138,6 +138,40 @@ func TestDeletionReachesSlave(t *testing.T) {
 	}
 }
 
+// A mirror's copies of the new topic can be in the log before the record of the deletion, and need not begin at offset 0.
+func TestLateDeletionOfAMirroredTopicReachesSlave(t *testing.T) {
+	t.Parallel()
+	for _, first := range []codec.QueueOffset{1, 3, 5} {
+		t.Run(fmt.Sprint(first), func(t *testing.T) {
+			inBothModes(t, "", func(t *testing.T, p *ReplicaPair) {
+				m, s := &Site{Instance: p.Master}, p.Slave
+				m.CreateTopic("T", 1, 6)
+				p.AwaitState()
+				for at := range codec.QueueOffset(3) {
+					m.Plant("T", "old", at, 0)
+				}
+				require.NoError(t, m.Store().DeleteTopic("T"))
+				m.Plant("T", "new", first, 0)
+				end := m.Store().MaxPhyOffset()
+				s.Eventually(func() bool { return s.Store().DispatchedWhere() >= end })
+				m.MustCall(codec.ReqCleanUnusedTopic, nil, nil) // it records the deletions
+				s.Eventually(func() bool { return s.Store().DeletedBefore("T") > 0 && s.Store().MinOffset("T", 0) == first })
+
+				want := []string{"new"}
+				if p.FailOver(); p.Guided != nil {
+					s.MustSend("T", 0, "", "own")
+					want = append(want, "own")
+				}
+				s.WaitQueue("T", 0, int(first)+len(want))
+				for i, b := range []func() *Instance{func() *Instance { return s }, s.Restart} {
+					answer, _ := b().Pull("T", 0, first)
+					require.Equal(t, want, Bodies(t, answer), "%d: %s", i, answer.Remark)
+				}
+			})
+		})
+	}
+}
+
 func TestLivingQueueKeepsItsOffsets(t *testing.T) {
 	b := StartBroker(t, "")
 	b.CreateTopic("T", 4, 6)
