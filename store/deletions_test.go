@@ -18,6 +18,7 @@ import (
 	"skylark/codec"
 	"skylark/internal/vfs"
 	"skylark/store/internal/base"
+	"skylark/store/internal/record"
 	"skylark/store/internal/testutil"
 )
 
@@ -378,6 +379,29 @@ func TestKillKeepsTheEndOfAQueueThatWasBegunAnew(t *testing.T) {
 			f(kind, first, false)
 			f(kind, first, true)
 		}
+	}
+}
+
+// No checksum covers a record's queue offset, and a replica has no entry yet to compare it with.
+func TestCopyWithADamagedOffsetIsNotTakenForANewTopic(t *testing.T) {
+	for _, bit := range []int64{0, 2, 32} {
+		withHeirs(t, fmt.Sprint(bit), SimpleCQ, func(t *testing.T, h *heir) {
+			fs, o := vfs.NewMem(), h.options()
+			o.FS, o.ConfirmedOnly = fs, false
+			master, want := openStore(t, o), map[QueueOffset]string{}
+			for at := range QueueOffset(8) {
+				m := copyOf("T", at, 1)
+				if p := mustCopy(t, master, m).From; at != 5 {
+					want[at] = string(m.Body)
+				} else {
+					flip := func(b []byte) { b[0] ^= 1 << (bit % 8) }
+					require.NoError(t, fs.Corrupt(logFile(0), p+record.QueueOffsetAt+7-bit/8, 1, flip))
+				}
+			}
+			copyLog(t, master, h.MessageStore, 0, 4096, rand.New(rand.NewPCG(1, 1)))
+			h.confirm(h.MaxPhyOffset())
+			require.Equal(t, want, consume(t, h.MessageStore, base.QueueKey{Topic: "T"}))
+		})
 	}
 }
 

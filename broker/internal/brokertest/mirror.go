@@ -15,6 +15,7 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/config"
+	"skylark/internal/recmark"
 	"skylark/internal/shared/insight"
 	"skylark/internal/vfs"
 	"skylark/namesrv"
@@ -143,7 +144,7 @@ func (s *Site) Overflow() {
 
 // Plant gives queue 0 of a topic a message with an offset and an age.
 func (s *Site) Plant(topic, text string, at codec.QueueOffset, age time.Duration) {
-	m := codec.Message{Topic: topic, Body: []byte(text), QueueOffset: at, PreparedTransactionOffset: -1,
+	m := codec.Message{Topic: topic, Body: []byte(text), QueueOffset: at, PreparedTransactionOffset: recmark.Copy(0, at),
 		StoreTimestamp: time.Now().Add(-age).UnixMilli()}
 	for n := 0; n == 0; {
 		var err error

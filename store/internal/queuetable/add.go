@@ -67,7 +67,7 @@ func (t *Table) putTo(topic []byte, queueID int32, q int64, d *record.Dispatch, 
 		return cq, nil
 	}
 	if d.Copied {
-		if err := cq.beginWithCopy(q, d.PhyOffset); err != nil {
+		if err := cq.beginWithCopy(q, d); err != nil {
 			return cq, err
 		}
 	}
@@ -161,7 +161,7 @@ func (t *Table) numberBehind(d *record.Dispatch, topic []byte, queueID int32, q,
 		return
 	}
 	cq := t.findOrCreate(string(topic), queueID)
-	if q == 0 || d.Copied { // the queue may still have the entries of a deleted topic, which this record will replace
+	if q == 0 || d.KeepsOffset(q) { // the queue may still have the entries of a deleted topic, which this record replaces
 		cq.Next.Set(0)
 	}
 	cq.Next.Set(max(q+count, cq.Next.Load()))

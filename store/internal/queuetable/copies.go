@@ -1,18 +1,19 @@
 package queuetable
 
 import (
-	"skylark/codec"
 	"skylark/store/internal/queue"
+	"skylark/store/internal/record"
 )
 
-// beginWithCopy empties a queue that the copy at queue offset q and log offset at cannot continue. A queue without records may
-// have been begun elsewhere by a copy that was cut off. One with records belongs to a topic whose deletion is not applied yet,
-// since a master writes the copies of a queue in order and without holes.
-func (cq *Queue) beginWithCopy(q int64, at codec.PhyOffset) error {
+// beginWithCopy empties a queue that the copy at queue offset q cannot continue. A queue without records may have been begun
+// elsewhere by a copy that was cut off. One with records belongs to a topic whose deletion is not applied yet, since a
+// master writes the copies of a queue in order and without holes. The copy's mark rules out that q is merely damaged.
+func (cq *Queue) beginWithCopy(q int64, d *record.Dispatch) error {
 	_, end := cq.Bounds()
 	last := cq.maxPhy.Load()
 	misplaced := last < 0 && (q < end || cq.batch == nil && q > end && end > 0)
-	deleted := last >= 0 && int64(at) >= last && (q < end || cq.batch == nil && q-end > maxHoleEntries)
+	deleted := last >= 0 && int64(d.PhyOffset) >= last && d.KeepsOffset(q) &&
+		(q < end || cq.batch == nil && q-end > maxHoleEntries)
 	if !misplaced && !deleted {
 		return nil
 	}

@@ -29,6 +29,13 @@ type Dispatch struct {
 	// Copied tells that StoreTimestamp is another broker's. Filled is the number of offsets that it takes as a filler.
 	Copied bool
 	Filled int16
+	mark   recmark.Mark // of a copy, else 0
+}
+
+// KeepsOffset tells that it is a filler, or a copy whose mark agrees that q was its queue offset at the source.
+func (d *Dispatch) KeepsOffset(q int64) bool {
+	at, _ := d.mark.Source(0)
+	return d.Copied && (d.Filled > 0 || int64(at) == q)
 }
 
 // Consumable tells that consumers see the record: half messages and rollbacks stay out of the ConsumeQueues.
@@ -54,7 +61,9 @@ func (d *Dispatch) Read(b []byte, p codec.PhyOffset) bool {
 	d.Topic, d.Properties = b[topicAt:propertiesAt-2:propertiesAt-2], b[propertiesAt:size:size]
 	d.QueueID, d.QueueOffset = int32(be.Uint32(b[QueueIDAt:])), codec.QueueOffset(be.Uint64(b[QueueOffsetAt:]))
 	d.StoreTimestamp, d.SysFlag = int64(be.Uint64(b[recordStoreTimestampAt:])), int32(be.Uint32(b[SysFlagAt:]))
-	d.PhyOffset, d.Size, d.Copied = p, size, int8(b[markAt]) < 0
+	if d.PhyOffset, d.Size, d.Copied = p, size, int8(b[markAt]) < 0; d.Copied {
+		d.mark = recmark.Mark(be.Uint64(b[markAt:]))
+	}
 	return true
 }
 
@@ -77,6 +86,7 @@ func (d *Dispatch) From(rec *codec.Record, p codec.PhyOffset) {
 		Lost:           IsTombstone(rec) && string(rec.Topic) != unknownTopic,
 		Copied:         recmark.Of(rec).IsCopy(),
 		Filled:         Filled(rec),
+		mark:           min(recmark.Of(rec), 0),
 	}
 }
 
