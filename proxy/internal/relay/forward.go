@@ -3,6 +3,7 @@ package relay
 import (
 	"cmp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"skylark/codec"
@@ -17,6 +18,13 @@ var errNoBrokerName = resperr.New(codec.RespVersionNotSupported,
 // forward passes a request to the one broker that it is meant for.
 func (s *session) forward(r *request) {
 	broker, topic := r.destination()
+	if isLogical(broker) {
+		var err error
+		if broker, err = s.leader(r, topic); err != nil {
+			r.finish(nil, err)
+			return
+		}
+	}
 	if broker = cmp.Or(broker, s.cluster.OnlyBroker()); broker == "" && topic != "" {
 		isReply := r.cmd.Code == codec.ReqSendReplyMessage || r.cmd.Code == codec.ReqSendReplyMessageV2 // any broker will do
 		if brokers, _ := s.cluster.BrokersOf(s.ctx, strings.Clone(topic)); len(brokers) == 1 || isReply && len(brokers) > 0 {
@@ -39,6 +47,24 @@ func (s *session) forward(r *request) {
 	default:
 		r.finish(nil, errNoBrokerName)
 	}
+}
+
+// isLogical reports whether a broker name is the one that Java's consumers give to all queues of a static topic.
+func isLogical(broker string) bool { return strings.HasPrefix(broker, codec.LogicalQueueBrokerPrefix) }
+
+// leader returns the broker for a request that names a logical queue.
+func (s *session) leader(r *request, topic string) (string, error) {
+	if b, ok := r.args.(*body.LockBatchRequestBody); ok { // a client puts only the queues of one broker together
+		if i := slices.IndexFunc(b.MQSet, func(q body.MessageQueue) bool { return !isLogical(q.BrokerName) }); i >= 0 {
+			return b.MQSet[i].BrokerName, nil
+		}
+		return s.cluster.LeaderOf(s.ctx, b.MQSet[0].Topic, b.MQSet[0].QueueID)
+	}
+	id, err := strconv.ParseInt(access.BorrowField(r.cmd, "queueId"), 10, 32)
+	if err != nil || topic == "" {
+		return "", errNoBrokerName
+	}
+	return s.cluster.LeaderOf(s.ctx, topic, int32(id))
 }
 
 // forwardToHolder passes a request to the broker that has the message id at a log offset. The Go client names no broker.

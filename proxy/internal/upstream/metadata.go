@@ -6,12 +6,14 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/protocol"
 	"skylark/internal/shared/backend"
 	"skylark/internal/shared/msgtrace"
+	"skylark/internal/shared/resperr"
 )
 
 // Topic implements backend.Metadata. It creates no topics.
@@ -66,6 +68,21 @@ func (c *Cluster) Traced(topic string) bool {
 func (c *Cluster) BrokersOf(ctx context.Context, topic string) ([]string, error) {
 	r, err := c.routes.get(ctx, topic)
 	return r.names, Refusal(err)
+}
+
+// maxLeaderAge is short, because a client cannot tell the proxy that it has a newer route.
+const maxLeaderAge = time.Second
+
+// LeaderOf returns the broker that serves a logical queue of a static topic.
+func (c *Cluster) LeaderOf(ctx context.Context, topic string, id int32) (string, error) {
+	r, err := c.routes.getRecent(ctx, topic, maxLeaderAge)
+	if err != nil {
+		return "", Refusal(err)
+	}
+	if id < 0 || int(id) >= len(r.static) || r.static[id].Broker == "" {
+		return "", resperr.Newf(codec.RespNotLeaderForQueue, "no broker leads queue %d of the static topic %s", id, topic)
+	}
+	return r.static[id].Broker, nil
 }
 
 // BrokersOfAny returns the sorted names of the brokers that have one of the topics. It skips topics without a route.
