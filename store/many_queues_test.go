@@ -60,7 +60,7 @@ func TestRebuildConvertsBothWays(t *testing.T) {
 			require.Empty(t, readTree(t, fs, "/store/consumequeue"))
 			before := readTree(t, fs, "/store")
 			_, err := Open(files)
-			require.ErrorContains(t, err, "rebuild -store-type default")
+			require.ErrorContains(t, err, "rebuild --store-type default")
 			_, err = (&Offline{Options: files}).Verify()
 			require.NoError(t, err)
 			require.Equal(t, before, readTree(t, fs, "/store"))
@@ -79,7 +79,7 @@ func TestQueueFilesStayUntilTheyAreConverted(t *testing.T) {
 	o, lines := damageOptions(sp.stopped)
 	o.KeyValueQueues = true
 	sp.require(t, openStore(t, o), base.Range{}, "")
-	require.Len(t, lines.with("rebuild -store-type defaultRocksDB"), 1)
+	require.Len(t, lines.with("rebuild --store-type defaultRocksDB"), 1)
 }
 
 func TestJavaRocksDBQueuesAreRebuilt(t *testing.T) {

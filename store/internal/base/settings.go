@@ -132,7 +132,7 @@ func (o *Settings) LightDispatch() bool { return o.EnableLmq && o.Live().EnableM
 // ToolCommand is the command line of an offline tool for this store.
 func (o *Settings) ToolCommand(verb string) string {
 	if o.CommitLogDir != path.Join(o.RootDir, "commitlog") {
-		verb += " -commitlog " + o.CommitLogDir
+		verb += " --commitlog " + o.CommitLogDir
 	}
 	return fmt.Sprintf("`skylark store %s %s`", verb, o.RootDir)
 }

@@ -25,11 +25,11 @@ func ChooseBackend(o *base.Settings) (queue.Backend, error) {
 		return nil, err
 	case files && o.KeyValueQueues:
 		o.Log.Warn("storeType=defaultRocksDB is not in effect, because the queues are in files; to convert them, stop the " +
-			"broker and run " + o.ToolCommand("rebuild -store-type defaultRocksDB"))
+			"broker and run " + o.ToolCommand("rebuild --store-type defaultRocksDB"))
 	case !files && database && !o.KeyValueQueues && !o.Offline:
 		return nil, &base.Refusal{
 			Cause:  fmt.Errorf("store: %s: the queues are in a key-value store", path.Join(o.RootDir, queuekv.DirName)),
-			Advice: "Set storeType=defaultRocksDB, or convert them to files with " + o.ToolCommand("rebuild -store-type default")}
+			Advice: "Set storeType=defaultRocksDB, or convert them to files with " + o.ToolCommand("rebuild --store-type default")}
 	case !files && (database || o.KeyValueQueues):
 		return queuekv.New(o), nil
 	}

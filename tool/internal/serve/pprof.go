@@ -22,7 +22,7 @@ func startPprof(addr string, log *slog.Logger) (stop func(), err error) {
 	}
 	server, err := httpserver.Listen(httpserver.Options{Addr: addr, Log: log})
 	if err != nil {
-		return nil, fmt.Errorf("-pprof: %w", err)
+		return nil, fmt.Errorf("--pprof: %w", err)
 	}
 	mux := http.NewServeMux()
 	mux.HandleFunc("/debug/pprof/", pprof.Index)
@@ -39,11 +39,11 @@ func startPprof(addr string, log *slog.Logger) (stop func(), err error) {
 func loopback(addr string) error {
 	host, _, err := net.SplitHostPort(addr)
 	if err != nil {
-		return fmt.Errorf("%w: -pprof: %w", errUsage, err)
+		return fmt.Errorf("%w: --pprof: %w", errUsage, err)
 	}
 	if ip, err := netip.ParseAddr(host); host == "localhost" || err == nil && ip.Unmap().IsLoopback() {
 		return nil
 	}
-	return fmt.Errorf("%w: -pprof %s: only a loopback address, as 127.0.0.1:6060 (ssh -L reaches it)",
+	return fmt.Errorf("%w: --pprof %s: only a loopback address, as 127.0.0.1:6060 (ssh -L reaches it)",
 		errUsage, addr)
 }

@@ -115,7 +115,7 @@ func (f *flags) serve(log *slog.Logger, failed <-chan struct{}, stop func(contex
 		}
 		if err != nil {
 			f.monitor.drain()
-			return errors.Join(fmt.Errorf("-cpuprofile: %w", err), stopNow(stop))
+			return errors.Join(fmt.Errorf("--cpuprofile: %w", err), stopNow(stop))
 		}
 		defer func() { result = errors.Join(result, file.Close()) }()
 		defer pprof.StopCPUProfile()

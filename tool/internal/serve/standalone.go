@@ -49,7 +49,7 @@ func (s *standaloneFlags) run(f *flags, settings *config.File, log *slog.Logger)
 	nsSettings := &config.File{Name: settings.Name}
 	if s.nsPort != 0 {
 		if len(ports) == 0 {
-			nsSettings.Name = "-namesrv-port"
+			nsSettings.Name = "--namesrv-port"
 		}
 		nsSettings.Entries = []config.Entry{{Key: "listenPort", Value: strconv.Itoa(s.nsPort)}}
 	}
@@ -130,7 +130,7 @@ func (f *flags) standaloneProxy(set *config.Set) *broker.ProxyOptions {
 // a first try on one's own machine works whatever networks it has.
 func settleStandalone(set, ns *config.Set, data, host string) error {
 	if strings.ContainsFunc(data+host, unicode.IsControl) {
-		return fmt.Errorf("%w: -data %q or -host %q contains a control character", errUsage, data, host)
+		return fmt.Errorf("%w: --data %q or --host %q contains a control character", errUsage, data, host)
 	}
 	dir, err := filepath.Abs(data)
 	if err != nil {
