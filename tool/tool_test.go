@@ -2,6 +2,8 @@ package tool
 
 import (
 	"encoding/json"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -35,6 +37,26 @@ func TestDoctorOnAClientsHost(t *testing.T) {
 	out := expect(t, 0, "skylark doctor -n "+skylarktest.Start(t).NamesrvAddr())
 	require.Regexp(t, `^ok +name server .*\n\w+ +broker `, out)
 	require.NotContains(t, out, "io_uring")
+}
+
+func TestDoctorSignsOnlyForTheClusterOfItsFile(t *testing.T) {
+	addr := skylarktest.Start(t, skylarktest.WithCredentials("root", "hush-root")).NamesrvAddr()
+	t.Setenv("NAMESRV_ADDR", addr)
+	checksClock := func(namesrv string, args ...string) bool {
+		dir := t.TempDir()
+		file := filepath.Join(dir, "broker.conf")
+		require.NoError(t, os.WriteFile(file, []byte(namesrv+"\nstorePathRootDir="+dir+"\nbrokerIP1=127.0.0.1\n"+
+			`innerClientAuthenticationCredentials={"accessKey":"root","secretKey":"hush-root"}`), 0o600))
+		var out strings.Builder // the exit code depends on the host
+		execute(append([]string{"skylark", "doctor", "-c", file}, args...), cli.Terminal{Out: &out, Err: &out}, newBench())
+		require.Contains(t, out.String(), "answers at")
+		return !strings.Contains(out.String(), "its clock is not checked")
+	}
+	require.True(t, checksClock("namesrvAddr="+addr))
+	require.False(t, checksClock("namesrvAddr="+addr, "--access-key", "other", "--secret-key", "wrong"))
+	require.False(t, checksClock("namesrvAddr=127.0.0.1:1", "-n", addr))
+	require.False(t, checksClock("namesrvAddr=127.0.0.1:1", "namesrvAddr="+addr))
+	require.False(t, checksClock(""))
 }
 
 func TestEveryCommandHasHelpCompletionAndJSON(t *testing.T) {

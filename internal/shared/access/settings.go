@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"skylark/client"
+	"skylark/config"
 	"skylark/internal/signature"
 )
 
@@ -47,7 +48,7 @@ func (s *Service) configure() error {
 	s.home = b.RocketmqHome
 	s.dir = cmp.Or(c.AuthConfigPath, path.Join(s.o.Config.Store().StorePathRootDir, "config"))
 	if !s.enforced && !s.users { // it may still have to sign for a master that is ahead in a rolling restart
-		s.inner, _ = parseCredentials("", c.InnerClientAuthenticationCredentials, "accessKey", "secretKey")
+		s.inner = InnerCredentials(s.o.Config)
 		return nil
 	}
 	err := s.parseSettings("Local")
@@ -93,6 +94,12 @@ func checkClass(area, role, value string, variants ...string) error {
 	}
 	return fmt.Errorf("%s%s=%s: Java classes cannot be loaded; remove the setting or use %s", area, role, value,
 		strings.Join(names, " or "))
+}
+
+// InnerCredentials returns those with which a server signs its own requests. They are empty if the setting is malformed.
+func InnerCredentials(set *config.Set) client.Credentials {
+	c, _ := parseCredentials("", set.Auth().InnerClientAuthenticationCredentials, "accessKey", "secretKey")
+	return c
 }
 
 func parseCredentials(key, text, nameField, secretField string) (c client.Credentials, err error) {

@@ -18,6 +18,7 @@ import (
 	"skylark/internal/cmdline/clientflags"
 	"skylark/internal/cmdline/termjson"
 	"skylark/internal/ops"
+	"skylark/internal/shared/access"
 	"skylark/internal/shared/servertls"
 	"skylark/internal/vfs"
 	"skylark/tool/internal/doctor"
@@ -63,6 +64,9 @@ func (d *doctorFlags) run(f *flags, settings *config.File, log *slog.Logger) err
 			return printFindings(f, doctor.Finding{Level: doctor.Fail, Check: "settings", Found: err.Error()})
 		}
 		dialer = own.Dialer(dialer)
+		if user.AccessKey == "" && namesItsCluster(f.file, set) {
+			user = access.InnerCredentials(set)
+		}
 	}
 	c := client.New(client.Options{Credentials: user, Dialer: dialer, Log: log})
 	defer c.Close()
@@ -70,6 +74,12 @@ func (d *doctorFlags) run(f *flags, settings *config.File, log *slog.Logger) err
 		return printFindings(f, doctor.Reach(context.Background(), set, c)...)
 	}
 	return printFindings(f, doctor.Run(context.Background(), set, c)...)
+}
+
+// namesItsCluster reports whether the name servers in force are those of the file. Others must not get its signatures.
+func namesItsCluster(name string, set *config.Set) bool {
+	file, err := config.LoadFile(name)
+	return err == nil && strings.TrimSpace(file.Map()["namesrvAddr"]) == set.Broker().NamesrvAddr
 }
 
 func printFindings(command *flags, findings ...doctor.Finding) (err error) {
