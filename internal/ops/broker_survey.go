@@ -23,7 +23,6 @@ type BrokerArgs struct {
 type holdings struct {
 	Broker
 	metadata
-	static    map[string]*body.TopicQueueMappingDetail
 	forbidden map[string]map[string]int32 // by group and topic
 	offsets   map[string]map[int32]codec.QueueOffset
 	settings  map[string]string
@@ -65,8 +64,9 @@ func (s *Session) holdingsOf(ctx context.Context, b Broker) (*holdings, error) {
 		mirrorErr = nil
 	}
 	retirement, err := s.retirementOf(ctx, b)
-	h := &holdings{b, metadata{topics: topics.TopicConfigTable, groups: groups.SubscriptionGroupTable},
-		topics.TopicQueueMappingDetailMap, groups.ForbiddenTable, offsets.OffsetTable, settings, mirrors.Mirrors, retirement}
+	h := &holdings{b, metadata{topics: topics.TopicConfigTable, groups: groups.SubscriptionGroupTable,
+		static: topics.TopicQueueMappingDetailMap},
+		groups.ForbiddenTable, offsets.OffsetTable, settings, mirrors.Mirrors, retirement}
 	return h, cmp.Or(topicErr, groupErr, offsetErr, settingErr, mirrorErr, err)
 }
 

@@ -5,9 +5,12 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"maps"
 
 	"go.yaml.in/yaml/v3"
 
+	"skylark/codec"
+	"skylark/codec/body"
 	"skylark/internal/shared/insight"
 )
 
@@ -36,16 +39,26 @@ func (m *Manifest) MarshalJSON() ([]byte, error) {
 type metadata struct {
 	topics topicTable
 	groups groupTable
+	static map[string]*body.TopicQueueMappingDetail
 	users  limitTable // nil until it is needed
 }
 
 func (s *Session) metadata(ctx context.Context, pick Selector) ([]Answer[metadata], error) {
 	return Gather(ctx, s, pick, func(b Broker) (m metadata, err error) {
-		if m.topics, err = s.topicTable(ctx, b); err == nil {
+		w, err := Decode[body.TopicConfigAndMappingSerializeWrapper](s.Call(ctx, b, Request(codec.ReqGetAllTopicConfig, nil)))
+		if m.topics, m.static = w.TopicConfigTable, w.TopicQueueMappingDetailMap; err == nil {
 			m.groups, err = s.groupTable(ctx, b)
 		}
 		return m, err
 	})
+}
+
+func staticTopics(answers []Answer[metadata]) map[string]*body.TopicQueueMappingDetail {
+	all := map[string]*body.TopicQueueMappingDetail{}
+	for _, r := range answers {
+		maps.Copy(all, r.Value.static)
+	}
+	return all
 }
 
 // Export describes the users' topics and groups. An entry names its brokers only if they do not all have it alike.
@@ -54,10 +67,14 @@ func (s *Session) Export(ctx context.Context, _ *struct{}) (*Manifest, error) {
 	var topics variants[TopicSpec]
 	var groups variants[GroupSpec]
 	var users variants[UserLimits]
+	static := staticTopics(answers)
+	if len(static) > 0 {
+		s.warnf("the file leaves out static topics, which mqadmin updateStaticTopic creates: %s", someOf(sortedKeys(static)))
+	}
 	for _, r := range answers {
 		s.exportLimits(ctx, r.Broker, &users)
 		for name, c := range r.Value.topics {
-			if isUserTopic(r.Broker, name) {
+			if isUserTopic(r.Broker, name) && static[name] == nil {
 				topics.add(r.Broker, topicSpecOf(c))
 			}
 		}
@@ -97,7 +114,8 @@ func (s *Session) Apply(ctx context.Context, a *ApplyArgs) (*Plan, error) {
 		return nil, err
 	}
 	entries, problems := parseManifest(a.Manifest)
-	run := application{s: s, plan: &Plan{Steps: []Step{}}, current: map[Broker]metadata{}, seen: map[string]int{}}
+	run := application{s: s, plan: &Plan{Steps: []Step{}}, current: map[Broker]metadata{}, seen: map[string]int{},
+		static: staticTopics(answers)}
 	for _, r := range answers {
 		run.current[r.Broker] = r.Value
 	}
@@ -126,6 +144,7 @@ type application struct {
 	s        *Session
 	plan     *Plan
 	current  map[Broker]metadata
+	static   map[string]*body.TopicQueueMappingDetail
 	seen     map[string]int      // the line of each name on each broker
 	settings []brokerSettings    // nil until they are needed
 	names    map[string][]string // see brokerNames
@@ -138,7 +157,13 @@ func (run *application) add(ctx context.Context, e manifestEntry) error {
 	switch spec := e.spec.(type) {
 	case *TopicSpec:
 		what, names = phrasef("topic %s", spec.Name), spec.Brokers
-		plan = func(b Broker) error { return run.s.planTopic(ctx, run.plan, b, spec, run.current[b].topics[spec.Name]) }
+		plan = func(b Broker) error {
+			old := run.current[b].topics[spec.Name]
+			if old == nil && run.static[spec.Name] != nil {
+				return errorf("topic %s is static, and would be an ordinary topic on %s", spec.Name, b.Name)
+			}
+			return run.s.planTopic(ctx, run.plan, b, spec, old)
+		}
 	case *GroupSpec:
 		what, names = phrasef("group %s", spec.Name), spec.Brokers
 		plan = func(b Broker) error { return run.s.planGroup(run.plan, b, spec, run.current[b].groups[spec.Name]) }

@@ -81,6 +81,9 @@ export default {
   "create topic {}: {} queues, {}": '创建主题 {}：{} 个队列，{}',
   "update topic {}: {}": '修改主题 {}：{}',
   "topic {} takes messages in {} queues, but only {} are read": '主题 {} 有 {} 个队列接收消息，但只有 {} 个可读',
+  "the file leaves out static topics, which mqadmin updateStaticTopic creates: {}":
+    '文件不包含静态主题，请用 mqadmin updateStaticTopic 创建它们：{0}',
+  "topic {} is static, and would be an ordinary topic on {}": '主题 {0} 是静态主题，而它在 {1} 上会成为普通主题',
   "topic {} will not work as {} until {} runs with {}": '{2} 以 {3} 运行之前，主题 {0} 的 {1} 不起作用',
   "delete topic {} and its messages": '删除主题 {} 及其消息',
   "the route of {} is left to the name servers, since other brokers may have the topic": '其他 Broker 可能还有 {}，因此保留其在 NameServer 上的路由',
