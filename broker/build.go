@@ -306,7 +306,7 @@ func (b *Broker) buildPeers(h inside.Hooks) {
 	})
 	b.staticQueues = static.New(static.Options{
 		Config: b.o.Config, Clock: b.o.Clock, Log: b.log, Self: b.self, Tasks: b.tasks, Store: b.store, Statics: b.statics,
-		Offsets: b.offsets, Resets: b.resets, Stale: b.stale, Registrar: b.registrar,
+		Groups: b.groups, Offsets: b.offsets, Resets: b.resets, Stale: b.stale, Registrar: b.registrar,
 	})
 	notify := remoting.RebalanceNotifier(b.server)
 	b.clients = clients.New(clients.Options{

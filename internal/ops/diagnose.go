@@ -19,6 +19,7 @@ const (
 	Disabled             Cause = "disabled"
 	NoConsumer           Cause = "no-consumer"
 	MissingTopic         Cause = "missing-topic"
+	FormerBrokerDown     Cause = "former-broker-down"
 	UnequalSubscriptions Cause = "unequal-subscriptions"
 	MessagesPassedOver   Cause = "messages-passed-over"
 	SharedClientID       Cause = "shared-client-id"
@@ -43,6 +44,9 @@ var explanations = map[Cause]struct{ summary, advice string }{
 	NoConsumer: {"No consumer is connected", "Start a consumer, or delete the group if it is no longer needed."},
 	MissingTopic: {"The group subscribes to a topic that no broker has",
 		"Check the topic's name in the consumers, or create the topic."},
+	FormerBrokerDown: {"A queue of a static topic has moved, and its former broker is down",
+		"Pull and ordered consumers wait for it. Start that broker. If it is lost for good, give up its messages: " +
+			"start an empty broker of that name, and run mqadmin updateStaticTopic with the topic's present number of queues."},
 	UnequalSubscriptions: {"The members subscribe differently",
 		"Give all members the same topics and filters, or use separate groups. Until then messages are skipped or left."},
 	MessagesPassedOver: {"Messages were passed over while the filters differed",
@@ -159,6 +163,7 @@ func (s *Session) DiagnoseGroup(ctx context.Context, a *DiagnoseArgs) (*Diagnosi
 	if missing := s.missingTopics(ctx, after); len(missing) > 0 {
 		d.add(MissingTopic, nil, "{0}", strings.Join(missing, ", "))
 	}
+	d.addStranded(s.strandedQueues(ctx, after))
 	d.addExpiry(after)
 	return d, nil
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"skylark/broker/internal/refusal"
+	"skylark/broker/internal/stale"
 	"skylark/broker/statictopic"
 	"skylark/codec"
 )
@@ -76,10 +77,10 @@ func (svc *Service) SearchOffset(q *statictopic.Queue, millis int64, upper bool)
 // broker of the first segment decides as for a plain queue; local does that here.
 func (svc *Service) ConsumerOffset(q *statictopic.Queue, h codec.QueryConsumerOffsetRequestHeader,
 	local func(*codec.QueryConsumerOffsetRequestHeader) (codec.QueueOffset, error)) (codec.QueueOffset, error) {
+	orStart := h.SetZeroIfNotFound == nil || *h.SetZeroIfNotFound
 	for i := range slices.Backward(q.Segments) {
 		s := svc.segment(q, i)
-		orStart := i == 0 && (h.SetZeroIfNotFound == nil || *h.SetZeroIfNotFound)
-		switch at, found, err := s.progress(h.ConsumerGroup, orStart); {
+		switch at, found, err := s.progress(h.ConsumerGroup, orStart && i == 0); {
 		case err != nil:
 			return 0, err
 		case found && at > s.Physical(0):
@@ -94,6 +95,9 @@ func (svc *Service) ConsumerOffset(q *statictopic.Queue, h codec.QueryConsumerOf
 		}
 	}
 	if s := svc.segment(q, 0); s.local {
+		if orStart && svc.o.Stale.AwaitedSince(stale.Subscriber{Group: h.ConsumerGroup, Topic: q.Topic}) == 1 {
+			return svc.MinOffset(q) // it is owed all messages, such as those after a lost segment
+		}
 		h.QueueID = s.QueueID
 		at, err := local(&h)
 		return s.Logical(at), err

@@ -105,6 +105,9 @@ func (svc *Service) mayPop(topic string, items []body.LogicQueueMappingItem, i i
 	_, known := svc.o.Offsets.Query(p.Group, topic, q.Last().QueueID)
 	s := stale.Subscriber{Group: p.Group, Topic: topic}
 	if !known && svc.o.Stale.AwaitedSince(s) == 0 && !svc.o.Self.IsSlave() {
+		if since > 1 && svc.hasLost(q, i, i == len(items)-1) {
+			since = 1
+		}
 		svc.o.Stale.Await(min(since, cmp.Or(svc.o.Stale.AwaitedSince(stale.Everyone), since)), []stale.Subscriber{s})
 		svc.o.Stale.Save()
 	}

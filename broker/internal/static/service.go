@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"sync"
 
+	"skylark/broker/group"
 	"skylark/broker/internal/local"
 	"skylark/broker/internal/refusal"
 	"skylark/broker/internal/resets"
@@ -35,6 +36,7 @@ type Options struct {
 	Tasks     *tasks.Group
 	Store     Store
 	Statics   *statictopic.Manager
+	Groups    *group.Manager
 	Offsets   *offset.Manager
 	Resets    *resets.Table
 	Stale     *stale.Table

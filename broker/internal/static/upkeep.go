@@ -94,17 +94,23 @@ func (svc *Service) learnPlace(topic string, id int32) error {
 
 // askSuccessor is segmentIn for the mapping of the segment's broker.
 func (svc *Service) askSuccessor(topic string, id int32, s body.LogicQueueMappingItem) (found bool, place int64, err error) {
-	answer, err := svc.ask(topic, s.BrokerName, codec.ReqGetTopicConfig,
+	theirs, err := svc.mappingOf(topic, s.BrokerName)
+	if err != nil || theirs == nil {
+		return false, -1, err
+	}
+	found, place = segmentIn(theirs.HostedQueues[id], s)
+	return found, place, nil
+}
+
+// mappingOf returns another broker's mapping of a topic, or nil if it has none.
+func (svc *Service) mappingOf(topic, broker string) (*body.TopicQueueMappingDetail, error) {
+	answer, err := svc.ask(topic, broker, codec.ReqGetTopicConfig,
 		&codec.TopicRequestHeader{TopicHeader: codec.TopicHeader{Logical: new(true)}, Topic: topic})
 	var theirs body.TopicConfigAndQueueMapping
 	if err == nil {
 		err = body.Decode(answer.Body, &theirs)
 	}
-	if err != nil || theirs.MappingDetail == nil {
-		return false, -1, err
-	}
-	found, place = segmentIn(theirs.MappingDetail.HostedQueues[id], s)
-	return found, place, nil
+	return theirs.MappingDetail, err
 }
 
 // segmentIn reports whether a queue's list has a segment, and that one's first logical offset there, or -1.
@@ -126,6 +132,13 @@ func (svc *Service) Trim(q *statictopic.Queue) error {
 	}
 	old, next := svc.segment(q, i), svc.segment(q, i+1)
 	if first, end, err := old.bounds(); err != nil || first < end {
+		return err
+	}
+	lost, err := old.isLost()
+	if lost {
+		err = svc.startAfterLoss(q, i+1)
+	}
+	if err != nil {
 		return err
 	}
 	groups, err := old.groups()

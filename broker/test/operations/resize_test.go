@@ -35,6 +35,7 @@ type fleet struct {
 	target ops.Target
 	last   *ops.Session
 	a, b   *Instance
+	setup  Setup // that of broker-a
 }
 
 func newFleet(t *testing.T, network *mem.Network, dial client.Dialer) *fleet {
@@ -61,7 +62,7 @@ func twoBrokers(t *testing.T, conf string, test func(*fleet)) {
 		dial := client.DialerFunc(func(ctx context.Context, _, addr string) (net.Conn, error) { return network.Dial(ctx, addr) })
 		f := newFleet(t, network, dial)
 		s := Setup{Virtual: true, Network: network, FS: vfs.NewMem(), Namesrv: dial, Conf: fleetConf + conf}
-		f.a = Start(t, s)
+		f.setup, f.a = s, Start(t, s)
 		s.FS, s.Conf = vfs.NewMem(), s.Conf+"brokerName=broker-b\n"
 		f.b = Start(t, s)
 		f.a.CreateTopic("T", 1, 6)

@@ -117,7 +117,8 @@ func (l *layout) checkLeaders() error {
 	return nil
 }
 
-// share returns a broker's part, which begins without queues.
+// share returns a broker's part, which begins without logical queues. A broker that replaces a lost one of its name gets
+// that one's physical queues, empty, because the leaders still read them.
 func (l *layout) share(name string) *body.TopicConfigAndQueueMapping {
 	if l.shares[name] == nil {
 		config := body.TopicConfig{TopicName: l.topic, Perm: codec.PermRead | codec.PermWrite, TopicFilterType: body.SingleTag}
@@ -127,6 +128,9 @@ func (l *layout) share(name string) *body.TopicConfigAndQueueMapping {
 		}
 		l.shares[name] = &body.TopicConfigAndQueueMapping{TopicConfig: config,
 			MappingDetail: &body.TopicQueueMappingDetail{TopicQueueMappingInfo: info}}
+		for _, s := range l.queues {
+			reserve(l.shares[name], s)
+		}
 	}
 	if d := l.shares[name].MappingDetail; d.HostedQueues == nil {
 		d.HostedQueues = map[int32]segments{}

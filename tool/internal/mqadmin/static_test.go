@@ -134,3 +134,20 @@ func TestBalanceMovesTheFewestQueues(t *testing.T) {
 	require.Equal(t, map[string]int{"a": 2, "b": 3, "c": 3}, l.load())
 	require.Len(t, l.moving(), 2)
 }
+
+// Lists that still name the physical queues of a lost broker would read those of its replacement.
+func TestReplacementOfALostBrokerReusesNoPhysicalQueue(t *testing.T) {
+	s := newSite(t)
+	_, lose := s.addBroker("brokerName=broker-b")
+	s.play(`
+updateStaticTopic -b broker-b -t S -qn 1 | new mapping
+? sendMessage -t S -p lost | ^broker-b
+remappingStaticTopic -b broker-a -t S | new mapping
+? sendMessage -t S -p one | ^broker-a`)
+	lose()
+	b, _ := s.addBroker("brokerName=broker-b")
+	s.play("updateStaticTopic -b broker-a -t S -qn 1 | new mapping")
+	s.requireQueue(s.BrokerAddr(), 0, "10000:one")
+	s.play("remappingStaticTopic -b broker-b -t S | new mapping\n? sendMessage -t S -p two | ^broker-b")
+	s.requireQueue(b, 0, "10000:one", "20000:two")
+}

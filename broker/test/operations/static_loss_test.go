@@ -1,0 +1,151 @@
+package operations_test
+
+import (
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	. "skylark/broker/internal/brokertest"
+	"skylark/broker/internal/stale"
+	"skylark/codec"
+	"skylark/codec/body"
+	"skylark/internal/ops"
+	"skylark/internal/vfs"
+)
+
+// afterALoss has moved a queue from A to B, and lost A. The group g had not finished there, and e and f wait on B. Since d
+// has expired, a new group would begin after them. B has not learnt that g reads the topic.
+func afterALoss(t *testing.T, test func(*fleet, *StaticCluster)) {
+	twoBrokers(t, "initPopOffsetByCheckMsgInMem=false\n", func(f *fleet) {
+		c := moveWithBacklog(StaticClusterOf(f.T, f.a, f.b))
+		Permitted(f, c.B.Purge("T", Everything))
+		c.Send(c.B, "e")
+		c.Send(c.B, "f")
+		Elapse(2 * time.Second)
+		c.A.HangUpAndStop()
+		c.B.Stale.StopAwaiting(func(stale.Subscriber) bool { return true })
+		Elapse(6 * time.Minute)
+		test(f, c)
+	})
+}
+
+// standIn starts an empty broker-a, and gives it the topic as mqadmin updateStaticTopic does.
+func (f *fleet) standIn() *Instance {
+	s := f.setup
+	s.FS = vfs.NewMem()
+	a := Start(f.T, s)
+	a.CreateGroup("g", nil)
+	Permitted(f, a.Do(StaticRequest(f.T, "T", 9, 0, func(h *codec.CreateTopicRequestHeader, d *body.TopicQueueMappingDetail) {
+		h.ReadQueueNums, h.WriteQueueNums, d.TotalQueues = 1, 1, 2
+	})))
+	Elapse(2 * time.Second)
+	return a
+}
+
+// pullFromLast is resume for a consumer that starts at the end if it has no offset.
+func pullFromLast(b *Instance) []string {
+	p := b.Dial()
+	answer := p.Call(codec.ReqQueryConsumerOffset,
+		&codec.QueryConsumerOffsetRequestHeader{ConsumerGroup: "g", Topic: "T", QueueID: 1}, nil)
+	if answer.Code == codec.RespQueryNotFound {
+		answer = p.Call(codec.ReqGetMaxOffset, &codec.GetMaxOffsetRequestHeader{Topic: "T", QueueID: 1}, nil)
+	}
+	at, err := strconv.Atoi(answer.Get("offset"))
+	require.NoError(b.T, err, answer.Remark)
+	got, _ := p.PullOn(1, codec.QueueOffset(at))
+	return got
+}
+
+func TestEmptyBrokerGivesUpALostPartOfAStaticQueue(t *testing.T) {
+	for name, read := range map[string]func(b *Instance) []string{
+		"running pulls": func(b *Instance) []string { got, _ := b.PullOn(1, 1); return got },
+		"new pulls":     pullFromLast,
+		"ordered pops":  func(b *Instance) []string { return ackAll(b, true) },
+		"pops":          func(b *Instance) []string { return ackAll(b, false) },
+	} {
+		t.Run(name+" at once", func(t *testing.T) {
+			afterALoss(t, func(f *fleet, c *StaticCluster) {
+				f.standIn()
+				require.Equal(f, []string{"e", "f"}, read(c.B))
+			})
+		})
+		t.Run(name+" after the retirement", func(t *testing.T) {
+			afterALoss(t, func(f *fleet, c *StaticCluster) {
+				a := f.standIn()
+				f.fails("broker retire", "name=broker-a", "static topic T")
+				Elapse(5 * time.Minute)
+				f.must("broker retire", "name=broker-a grace=0s")
+				a.HangUpAndStop()
+				require.Equal(f, []string{"e", "f"}, read(c.B))
+			})
+		})
+	}
+}
+
+func TestWaitingOrderedPopsGoOnWhenAStaticPartIsGivenUp(t *testing.T) {
+	afterALoss(t, func(f *fleet, c *StaticCluster) {
+		require.Empty(f, ackAll(c.B, true))
+		Elapse(time.Hour)
+		require.Empty(f, ackAll(c.B, true), "time gives nothing up")
+		f.standIn()
+		require.Equal(f, []string{"e", "f"}, ackAll(c.B, true))
+	})
+}
+
+func TestLossOfAStaticPartSkipsNothingInAMiddleSegment(t *testing.T) {
+	afterALoss(t, func(f *fleet, c *StaticCluster) {
+		s := f.setup
+		s.FS, s.Conf = vfs.NewMem(), s.Conf+"brokerName=broker-c\n"
+		last := Start(f.T, s)
+		last.CreateGroup("g", nil)
+		c.BeginMove(c.B, last)
+		c.Place(last, 200)
+		c.Send(last, "g")
+		last.Stale.Await(1, []stale.Subscriber{{Group: "g", Topic: "T"}})
+		a := f.standIn()
+		Elapse(5 * time.Minute)
+		a.HangUpAndStop()
+		require.Equal(f, []string{"e", "f", "g"}, pullFromLast(last))
+	})
+}
+
+func TestDiagnosisNamesTheFormerBrokerOfAStaticQueue(t *testing.T) {
+	afterALoss(t, func(f *fleet, c *StaticCluster) {
+		f.a = c.B // it gets the member
+		require.Equal(f, []string{"former-broker-down: queue 1 of T has older messages on broker-a"}, f.findings())
+		c.B.Commit("g", "T", 1, 103)
+		require.Equal(f, []string{"healthy: "}, f.findings())
+	})
+	afterAMove(t, func(f *fleet, c *StaticCluster) {
+		Permitted(f, c.B.Purge("T", Everything))
+		require.NotEqual(f, ops.Cause("former-broker-down"), f.diagnosis().Findings[0].Cause)
+		c.A.HangUpAndStop()
+		f.a = c.B
+		require.Equal(f, []string{"former-broker-down: queue 1 of T has older messages on broker-a"}, f.findings(), "no lag")
+	})
+}
+
+func TestManifestsLeaveStaticTopicsAlone(t *testing.T) {
+	afterAMove(t, func(f *fleet, c *StaticCluster) {
+		c.A.CreateTopic("plain", 1, 6)
+		f.last = ops.NewSession(f.target)
+		m, err := f.last.Export(f.Context(), nil)
+		require.NoError(f, err)
+		require.Len(f, m.Topics, 1)
+		require.Equal(f, "plain", m.Topics[0].Name)
+		require.Equal(f, "the file leaves out static topics, which mqadmin updateStaticTopic creates: T", f.warnings())
+
+		s := f.setup
+		s.FS, s.Conf = vfs.NewMem(), s.Conf+"brokerName=broker-c\n"
+		Start(f.T, s)
+		Elapse(time.Second)
+		apply := func(entry string) error {
+			_, err := ops.NewSession(f.target).Apply(f.Context(), &ops.ApplyArgs{Manifest: "topics: [" + entry + "]"})
+			return err
+		}
+		require.ErrorContains(f, apply("{name: T, queues: 4}"), "topic T is static, and would be an ordinary topic on broker-c")
+		require.NoError(f, apply("{name: T, perm: R, brokers: [broker-b]}"))
+	})
+}

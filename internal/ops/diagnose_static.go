@@ -1,0 +1,93 @@
+package ops
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"skylark/codec"
+	"skylark/codec/body"
+)
+
+// stranded is a logical queue of a static topic in which a group has not got past a segment whose broker is down.
+type stranded struct {
+	id     int32
+	former string
+	head   body.MessageQueue
+}
+
+// strandedQueues asks about maxAskedTopics at most. It ignores errors, since the user may lack the right to read topics.
+func (s *Session) strandedQueues(ctx context.Context, g *Group) (list []stranded) {
+	if s.Direct != "" { // the other brokers are unknown
+		return nil
+	}
+	topics := map[string]bool{}
+	maps.Copy(topics, g.subscribed)
+	for _, q := range g.Queues {
+		topics[q.Topic] = true
+	}
+	names := slices.DeleteFunc(sortedKeys(topics), func(t string) bool { return codec.IsLMQ(t) || codec.IsRetryTopic(t) })
+	all := s.fork()
+	all.Cluster, all.Broker = "", ""
+	found := make([][]stranded, min(len(names), maxAskedTopics))
+	parallel(len(found), func(i int) { found[i] = all.strandedIn(ctx, g.Name, names[i]) })
+	selected, _ := s.Readers(ctx) // they have been looked up
+	return slices.DeleteFunc(slices.Concat(found...), func(q stranded) bool {
+		return !slices.ContainsFunc(selected, func(b Broker) bool { return b.Name == q.head.BrokerName })
+	})
+}
+
+func (s *Session) strandedIn(ctx context.Context, group, topic string) (list []stranded) {
+	h := &codec.TopicRequestHeader{TopicHeader: codec.TopicHeader{Logical: new(true)}, Topic: topic}
+	shares, _ := Ask[topicShare](ctx, s, s.Masters, Request(codec.ReqGetTopicConfig, h))
+	up := map[string]Broker{}
+	for _, r := range shares {
+		up[r.Broker.Name] = r.Broker
+	}
+	hasBegun := func(it body.LogicQueueMappingItem) bool {
+		var at codec.OffsetResponseHeader
+		resp, err := s.Call(ctx, up[it.BrokerName], Request(codec.ReqQueryConsumerOffset, &codec.QueryConsumerOffsetRequestHeader{
+			TopicHeader: physical, ConsumerGroup: group, Topic: topic, QueueID: it.QueueID, SetZeroIfNotFound: new(false)}))
+		return err == nil && codec.DecodeHeader(resp, &at) == nil && int64(at.Offset) > it.StartOffset
+	}
+	for _, r := range shares {
+		if r.Value.MappingDetail == nil {
+			continue
+		}
+		queues := r.Value.MappingDetail.HostedQueues
+		for _, id := range slices.Sorted(maps.Keys(queues)) {
+			items, down := queues[id], -1
+			for i, it := range items {
+				if _, ok := up[it.BrokerName]; !ok {
+					down = i
+				}
+			}
+			// Only the leader's list is up to date.
+			if down >= 0 && items[len(items)-1].BrokerName == r.Broker.Name && !slices.ContainsFunc(items[down+1:], hasBegun) {
+				head := body.MessageQueue{Topic: topic, BrokerName: r.Broker.Name, QueueID: items[len(items)-1].QueueID}
+				list = append(list, stranded{id, items[down].BrokerName, head})
+			}
+		}
+	}
+	return list
+}
+
+// addStranded replaces the findings that would blame the consumers for these queues.
+func (d *Diagnosis) addStranded(list []stranded) {
+	if len(list) == 0 {
+		return
+	}
+	moves := func(q Progress) bool {
+		return !slices.ContainsFunc(list, func(s stranded) bool { return s.head == q.key() })
+	}
+	d.Findings = slices.DeleteFunc(d.Findings, func(f Finding) bool {
+		return (f.Cause == UnownedQueue || f.Cause == SlowConsumers) && !slices.ContainsFunc(f.Queues, moves)
+	})
+	named := map[[2]string]bool{}
+	for _, q := range list {
+		if key := [2]string{q.head.Topic, q.former}; !named[key] {
+			named[key] = true
+			d.add(FormerBrokerDown, nil, "queue {0} of {1} has older messages on {2}", q.id, q.head.Topic, q.former)
+		}
+	}
+}
