@@ -170,14 +170,15 @@ func (q *Pull) serve() pullOutcome {
 			return pullAnswered
 		}
 	}
+	watched := !q.sub.All() && q.svc.o.PassedOver.Watches(q.group.Name, q.topic.Name)
 	switch {
 	case q.elsewhere():
 		return q.forward()
 	case q.parkedWith != nil && !q.parkedWith.SameFilter(q.sub): // the client would apply its old tags to the response
 		return q.moveTo(q.Header.QueueOffset, store.GetNoMatchedMessage)
-	case !q.MayWait && q.sub.SQL().ReadsBody(): // decompressing and parsing would hold up the event loop
-		return pullWouldWait
-	case !q.MayWait && !q.sub.All() && q.svc.o.PassedOver.Watches(q.group.Name, q.topic.Name):
+	case watched && q.mayBeAbandoned(): // it passes nothing over unless the client asks again
+		return q.moveTo(q.Header.QueueOffset, store.GetNoMatchedMessage)
+	case !q.MayWait && (watched || q.sub.SQL().ReadsBody()): // reading records would hold up the event loop
 		return pullWouldWait
 	}
 	svc, h := q.svc, &q.Header
@@ -214,6 +215,12 @@ func (q *Pull) serve() pullOutcome {
 		note(q.res.NextOffset)
 	}
 	return outcome
+}
+
+// mayBeAbandoned reports whether another connection has pulled the queue while q was parked. A client cannot cancel the long
+// poll of a queue that a rebalance takes from it, so it drops the response.
+func (q *Pull) mayBeAbandoned() bool {
+	return !q.first && q.svc.o.Offsets.LastPull(q.group.Name, q.topic.Name, q.Header.QueueID).Conn != q.Conn.ID()
 }
 
 func (q *Pull) read() pullOutcome {
