@@ -18,6 +18,8 @@ type KeyOrder struct {
 	Free int64
 	// Full means that the queue is not read any further, because it holds too many messages.
 	Full bool
+	// Ending means that it is not read any further either, because the group has gone back to order by queue.
+	Ending bool
 }
 
 // addKeyed adds the queues that are ordered by key to the result of Unacked.
@@ -29,7 +31,8 @@ func (s *Service) addKeyed(out map[GroupQueue]Unacked, group string, from codec.
 			return
 		}
 		u, first := out[key], s.o.Store.MinOffset(d.topic, d.queueID)
-		u.Ordered, u.ByKey = true, &KeyOrder{Next: k.Next, Open: u.Count, FirstHeld: -1, Full: t.isFull(k, &set)}
+		u.Ordered, u.ByKey = true, &KeyOrder{Next: k.Next, Open: u.Count, FirstHeld: -1, Full: t.isFull(k, &set),
+			Ending: !s.ordersByKey(d.group)}
 		var oldest *keyorder.Message // that is held
 		var open, held []codec.QueueOffset
 		for m := range k.All {

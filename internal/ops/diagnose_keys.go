@@ -40,7 +40,11 @@ func (p *Progress) behindBlockedKeys() (n int64) {
 // waitsOnlyForBlockedKeys reports whether more consumers could take no more than the in new messages. The list of keys
 // may be cut short.
 func (p *Progress) waitsOnlyForBlockedKeys(in int64) bool {
-	return p.Lag-p.behindBlockedKeys() <= in || len(p.ByKey.Blocked) > 0 && p.ByKey.Free+int64(p.End-p.delivered) <= in
+	free := p.ByKey.Free
+	if !p.ByKey.Ending {
+		free += int64(p.End - p.delivered)
+	}
+	return p.Lag-p.behindBlockedKeys() <= in || len(p.ByKey.Blocked) > 0 && free <= in
 }
 
 // hasHotKey reports whether most of a backlog waits for keys that are not blocked, and the same one was first in both
@@ -67,6 +71,7 @@ func (d *Diagnosis) addBlockedKeys(g *Group) {
 	var full, blocked []Progress
 	var names []string
 	var waiting int64
+	var ending bool
 	for _, q := range g.Queues {
 		if q.ByKey == nil {
 			continue
@@ -79,7 +84,9 @@ func (d *Diagnosis) addBlockedKeys(g *Group) {
 				waiting+b.Waiting
 		}
 		if len(q.ByKey.Blocked) > 0 {
-			blocked = append(blocked, q)
+			if blocked = append(blocked, q); q.ByKey.Ending {
+				ending, waiting = true, waiting+int64(q.End-q.delivered)
+			}
 		}
 	}
 	if len(full) > 0 {
@@ -90,6 +97,8 @@ func (d *Diagnosis) addBlockedKeys(g *Group) {
 		names = append(names[:maxNamedKeys], "…")
 	}
 	if len(blocked) > 0 {
-		d.add(BlockedKeys, blocked, "{0} messages wait behind {1}", waiting, strings.Join(names, ", "))
+		if f := d.add(BlockedKeys, blocked, "{0} messages wait behind {1}", waiting, strings.Join(names, ", ")); ending {
+			f.Advice = "Fix the handler for these messages. The group is going back to order by queue, so new messages wait too."
+		}
 	}
 }

@@ -170,7 +170,8 @@ func (svc *Service) progress(key pop.GroupQueue, open unacked, ages bool) insigh
 	if k := u.ByKey; k != nil {
 		ok, unread = false, min(max(k.Next, q.Committed), q.End)
 		q.Popped, q.Ordered, q.Delivered, q.Lag = true, true, unread, int64(q.End-unread)+k.Open+k.Held
-		q.ByKey = &insight.KeyOrder{Held: k.Held, Free: k.Free, FirstHeld: k.FirstHeld, Full: k.Full && unread < q.End}
+		q.ByKey = &insight.KeyOrder{Held: k.Held, Free: k.Free, FirstHeld: k.FirstHeld, Full: k.Full && unread < q.End,
+			Ending: k.Ending}
 		if u.Count > 0 {
 			q.FirstUnacked = new(u.First)
 		}

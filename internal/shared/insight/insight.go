@@ -144,6 +144,8 @@ type KeyOrder struct {
 	Free int64 `json:"free,omitempty"`
 	// Full means that the queue waits, because it may hold no more.
 	Full bool `json:"full,omitempty"`
+	// Ending means that the queue waits until the open and held messages are finished, to go back to order by queue.
+	Ending bool `json:"ending,omitempty"`
 	// Blocked has the oldest keys, and is only in the response to SKYLARK_INSPECT_GROUP.
 	Blocked []BlockedKey `json:"blocked,omitempty"`
 }

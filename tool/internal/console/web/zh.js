@@ -397,6 +397,8 @@ export default {
   '{0} messages wait in queue {1} of {2} on {3}, the oldest for the key {4}': '{3} 上 {2} 的队列 {1} 有 {0} 条消息在等待，最早的一条属于消息组 {4}',
   'Some keys are blocked': '部分消息组被阻塞',
   'Fix the handler for these messages. Each holds back only its own key.': '请修复这些消息的处理逻辑。每条消息只阻塞其所在的消息组。',
+  'Fix the handler for these messages. The group is going back to order by queue, so new messages wait too.':
+    '请修复这些消息的处理逻辑。该消费组正在切换回按队列有序，因此新消息也要等待。',
   'queue {0} of {1} on {2} holds {3} messages': '{2} 上 {1} 的队列 {0} 有 {3} 条消息在等待',
   '{0} messages wait behind {1}': '{0} 条消息在等待 {1}',
   'Unread messages lie in a queue that consumers cannot see': '消费者看不到的队列中有未读消息',
