@@ -259,7 +259,7 @@ func (b *Broker) buildManage() {
 		NewStatic:       b.consume.NoteNewStatic,
 		ForgetSendBacks: b.consume.ForgetSendBacks, Deleting: b.consume.NoteDeletions, LiteQueues: b.lite.QueuesOf,
 		PassedOver: b.passedOver, Roster: b.roster, KeepLite: b.lite.Keep,
-		Resets: b.resets, NewQueues: b.newQueues,
+		Resets: b.resets, NewQueues: b.newQueues, AwaitsCommit: b.consume.AwaitsCommit,
 		RegisterTopics: b.registrar.RegisterTopics, StaticQueues: b.staticQueues, Horizons: b.horizons,
 		Passed: b.retire.Passed, Elections: b.cluster.Elections,
 		Reporters: []func(map[string]string){b.slow.RuntimeInfo, b.cluster.RuntimeInfo, b.clients.RuntimeInfo,

@@ -34,6 +34,7 @@ const (
 	RetryStorm           Cause = "retry-storm"
 	SlowConsumers        Cause = "slow-consumers"
 	CatchingUp           Cause = "catching-up"
+	UncommittedRetries   Cause = "uncommitted-retries"
 	Broadcasts           Cause = "broadcasts"
 	UnreadExpiring       Cause = "unread-expiring"
 	Healthy              Cause = "healthy"
@@ -68,6 +69,8 @@ var explanations = map[Cause]struct{ summary, advice string }{
 		"Nothing is dropped. Fix or speed up the handler for those keys, or raise maxHeldMessages."},
 	HotKey: {"One key gets more messages than one consumer can finish",
 		"A key goes to one consumer at a time, so more members do not help. Speed up the handler, or split the key."},
+	UncommittedRetries: {"A lite pull consumer has got retries that still count as lag",
+		"Nothing needs to be done. They are finished when it commits a later message."},
 	BlockedKeys:   {"Some keys are blocked", "Fix the handler for these messages. Each holds back only its own key."},
 	RetryStorm:    {"Many messages fail and are retried", "Find out from the consumers' logs why the handler fails."},
 	SlowConsumers: {"The consumers are slower than the producers", "Speed up the handler, or add threads, members and queues."},
@@ -212,11 +215,12 @@ func (s *Session) recentRetries(ctx context.Context, g *Group) (n int64) {
 
 // movement sorts the queues that still have messages of the first observation.
 type movement struct {
-	unreadable, unowned, limited, stuck, held, hot, slow []Progress
-	in, out                                              int64 // all queues
-	slowIn, slowOut                                      int64
-	left                                                 int64           // retries that a broadcasting group cannot read
-	served                                               map[string]bool // the brokers at which the group has finished messages
+	unreadable, unowned, limited, stuck, held, hot, slow, uncommitted []Progress
+
+	in, out         int64 // all queues
+	slowIn, slowOut int64
+	left            int64           // retries that a broadcasting group cannot read
+	served          map[string]bool // the brokers at which the group has finished messages
 }
 
 // heldBack reports whether requests have waited for a broker's limit between two observations.
@@ -274,6 +278,8 @@ func compare(before, after *Group, storm bool) (m movement) {
 			q.Committed = *q.firstUnacked
 			m.held = append(m.held, q)
 		case out >= was.Lag, q.firstHeld >= was.End:
+		case q.awaitsCommit:
+			m.uncommitted = append(m.uncommitted, q)
 		case out == 0 && q.unreadable:
 			m.unreadable = append(m.unreadable, q)
 		case out == 0 && q.Owner == "" && !q.Popped && after.ownersKnown:
@@ -359,6 +365,9 @@ func diagnose(before, after *Group, window time.Duration, retries int64) *Diagno
 			f.Summary = "The consumers fetch or commit nothing"
 			f.Advice = "After a failover, clients need up to 30 s to find the master. Otherwise look for a paused member."
 		}
+	}
+	if len(m.uncommitted) > 0 {
+		d.add(UncommittedRetries, m.uncommitted, "")
 	}
 	if after.Broadcasting {
 		d.addBroadcasts(m.left)

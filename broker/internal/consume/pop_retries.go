@@ -95,6 +95,19 @@ func (svc *Service) popRetriesOf(k groupTopic) *popRetries {
 	return nil
 }
 
+// AwaitsCommit reports whether a lite pull consumer has got all that is left in a retry queue, and has yet to commit a
+// later message. It may wait for the disk.
+func (svc *Service) AwaitsCommit(q pop.GroupQueue) bool {
+	r := svc.popRetriesOf(groupTopic{q.Group, codec.NormalTopicOf(q.Topic, q.Group)})
+	if r == nil {
+		return false
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	end, arrived := r.arrived[q]
+	return arrived && end >= svc.o.Store.MaxOffset(q.Topic, q.QueueID)
+}
+
 // settle finishes the retries that the consumer has had. If it is gone, the others go to the next one.
 func (svc *Service) settle(k groupTopic, r *popRetries) (goesOn, awaitsPull bool) {
 	r.mu.Lock()

@@ -258,7 +258,7 @@ func (svc *Service) InspectGroup(h *insight.GroupHeader) (*insight.Group, error)
 			q.CompactedLater = svc.o.Store.CompactedAway(q.Topic, q.ID, h.From)
 		}
 		key := pop.GroupQueue{Topic: q.Topic, Group: h.Group, QueueID: q.ID}
-		q.PassedOver = svc.o.PassedOver.Of(key, h.From)
+		q.PassedOver, q.AwaitsCommit = svc.o.PassedOver.Of(key, h.From), svc.o.AwaitsCommit(key)
 		q.AckedAhead = h.From > 0 && open[key].AckedAhead > 0 && open[key].AckedAhead > later()[key].AckedAhead
 		if svc.watchOrder(h.Group, &q); q.ByKey != nil {
 			q.ByKey.Blocked = svc.blockedKeys(h.Group, &q, min(keysLeft, maxBlockedKeysOfQueue))

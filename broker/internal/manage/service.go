@@ -84,6 +84,8 @@ type Options struct {
 	NewStatic func(topic string)
 	// ForgetSendBacks makes the next send-backs of a group count as new failures.
 	ForgetSendBacks func(group string)
+	// AwaitsCommit is consume.Service.AwaitsCommit.
+	AwaitsCommit func(pop.GroupQueue) bool
 	// Passed is schedule.Options.Passed.
 	Passed func(level int, topic string, at store.PhyOffset) bool
 	// RegisterTopics tells the name servers.

@@ -114,6 +114,9 @@ type Queue struct {
 	FirstUnacked *codec.QueueOffset `json:"firstUnacked,omitempty"`
 	// AckedAhead means that the message at GroupHeader.From is acknowledged, although Committed has not passed it.
 	AckedAhead bool `json:"ackedAhead,omitempty"`
+	// AwaitsCommit means that a lite pull consumer has got the lag of this retry queue, and has committed no later message.
+	// It is only in the response to SKYLARK_INSPECT_GROUP.
+	AwaitsCommit bool `json:"awaitsCommit,omitempty"`
 	// StalledMillis is how long an ordered queue has at least waited for the delivered message at Committed.
 	StalledMillis int64 `json:"stalledMillis,omitempty"`
 	// Expiry is only in the response to SKYLARK_INSPECT_GROUP.

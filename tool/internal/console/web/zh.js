@@ -395,6 +395,8 @@ export default {
   'One key gets more messages than one consumer can finish': '某个消息组的消息量超过了单个消费者的处理能力',
   'A key goes to one consumer at a time, so more members do not help. Speed up the handler, or split the key.': '同一消息组同一时间只交给一个消费者，增加成员无济于事。请加快处理逻辑，或拆分该消息组。',
   '{0} messages wait in queue {1} of {2} on {3}, the oldest for the key {4}': '{3} 上 {2} 的队列 {1} 有 {0} 条消息在等待，最早的一条属于消息组 {4}',
+  'A lite pull consumer has got retries that still count as lag': 'Lite Pull 消费者已收到重试消息，但它们仍计入堆积',
+  'Nothing needs to be done. They are finished when it commits a later message.': '无需处理。该消费者提交后续消息的位点后，这些消息即告完成。',
   'Some keys are blocked': '部分消息组被阻塞',
   'Fix the handler for these messages. Each holds back only its own key.': '请修复这些消息的处理逻辑。每条消息只阻塞其所在的消息组。',
   'Fix the handler for these messages. The group is going back to order by queue, so new messages wait too.':

@@ -67,7 +67,8 @@ function skip(group, {topic, broker, queue, committed}) {
 }
 
 function finding(group, {cause, summary, advice, detail, template, values = [], queues = []}) {
-  const tone = {'healthy': 'good', 'catching-up': 'info', 'broadcasts': 'info'}[cause] ?? 'warn';
+  const tone = {'healthy': 'good', 'catching-up': 'info', 'broadcasts': 'info', 'uncommitted-retries': 'info'}[cause] ??
+    'warn';
   const named = ['stuck-ordered-message', 'stuck-message', 'unowned-queue'].includes(cause) ? queues.slice(0, 8) : [];
   return notice(tone, h('b', t(summary)), advice && h('p', t(advice)),
     template && h('p.soft', language === 'en' ? detail : t(template, ...values)),
