@@ -1,6 +1,8 @@
 package static
 
 import (
+	"errors"
+	"fmt"
 	"slices"
 
 	"skylark/broker/internal/stale"
@@ -18,17 +20,52 @@ func (s segment) isLost() (bool, error) {
 		return false, err
 	}
 	theirs, err := s.svc.mappingOf(s.topic, s.BrokerName)
-	if err != nil || theirs == nil {
-		return false, err
-	}
-	for _, items := range theirs.HostedQueues {
+	return err == nil && theirs != nil && !s.isIn(theirs), err
+}
+
+func (s segment) isIn(d *body.TopicQueueMappingDetail) bool {
+	for _, items := range d.HostedQueues {
 		if slices.ContainsFunc(items, func(it body.LogicQueueMappingItem) bool {
 			return it.BrokerName == s.BrokerName && it.QueueID == s.QueueID
 		}) {
-			return false, nil
+			return true
 		}
 	}
-	return true, nil
+	return false
+}
+
+// giveUpAsLeader prepares the removal of the lost segment i. It fails until the next segment's broker has noticed the loss,
+// because that one cannot notice it once the empty broker is retired.
+func (svc *Service) giveUpAsLeader(q *statictopic.Queue, i int) error {
+	if lost, next := svc.segment(q, i), svc.segment(q, i+1); !next.local {
+		if theirs, err := svc.mappingOf(q.Topic, next.BrokerName); err != nil {
+			return err
+		} else if theirs != nil && lost.isIn(theirs) {
+			return fmt.Errorf("%s has not yet given up the part of queue %d on %s", next.BrokerName, q.ID, lost.BrokerName)
+		}
+	}
+	return svc.startAfterLoss(q, i+1)
+}
+
+// giveUpAsFormerLeader removes a lost segment before the local one, in a queue that has moved on. Pops go to each segment's
+// own broker, so that one must know what they are owed.
+func (svc *Service) giveUpAsFormerLeader(topic string, physicalID, id int32) error {
+	d := svc.o.Statics.Get(topic)
+	if d == nil {
+		return nil
+	}
+	q := queueOf(topic, d.HostedQueues[id])
+	i := slices.IndexFunc(q.Segments, func(s *statictopic.Segment) bool { return svc.IsLocal(s) && s.QueueID == physicalID })
+	if i < 1 {
+		return nil
+	}
+	old := svc.segment(q, i-1)
+	if lost, _ := old.isLost(); !lost { // this list may name a broker that has been retired
+		return nil
+	} else if err := errors.Join(svc.startAfterLoss(q, i), svc.o.Offsets.Save()); err != nil {
+		return err
+	}
+	return svc.drop(id, old)
 }
 
 // hasLost reports whether one of a queue's first n segments is lost. With orSilent, a broker that does not tell counts too.

@@ -94,10 +94,10 @@ func (svc *Service) ConsumerOffset(q *statictopic.Queue, h codec.QueryConsumerOf
 			return at, nil
 		}
 	}
+	if orStart && svc.o.Stale.AwaitedSince(stale.Subscriber{Group: h.ConsumerGroup, Topic: q.Topic}) == 1 {
+		return svc.MinOffset(q) // it is owed all messages, such as those after a lost segment
+	}
 	if s := svc.segment(q, 0); s.local {
-		if orStart && svc.o.Stale.AwaitedSince(stale.Subscriber{Group: h.ConsumerGroup, Topic: q.Topic}) == 1 {
-			return svc.MinOffset(q) // it is owed all messages, such as those after a lost segment
-		}
 		h.QueueID = s.QueueID
 		at, err := local(&h)
 		return s.Logical(at), err

@@ -33,7 +33,10 @@ func (svc *Service) Start() {
 		clear(svc.commits)
 		clear(svc.gates)
 	})
-	svc.every(trimInterval, func(_ string, m *statictopic.Mapping) (err error) {
+	svc.every(trimInterval, func(topic string, m *statictopic.Mapping) (err error) {
+		for retired, id := range m.Retired {
+			err = errors.Join(err, svc.giveUpAsFormerLeader(topic, retired, id))
+		}
 		for _, q := range m.Queues {
 			err = errors.Join(err, svc.Trim(q))
 		}
@@ -136,7 +139,7 @@ func (svc *Service) Trim(q *statictopic.Queue) error {
 	}
 	lost, err := old.isLost()
 	if lost {
-		err = svc.startAfterLoss(q, i+1)
+		err = svc.giveUpAsLeader(q, i)
 	}
 	if err != nil {
 		return err
@@ -158,7 +161,12 @@ func (svc *Service) Trim(q *statictopic.Queue) error {
 	if err := svc.o.Offsets.Save(); err != nil {
 		return err
 	}
-	return svc.o.Statics.Amend(q.Topic, q.ID, func(items []body.LogicQueueMappingItem) []body.LogicQueueMappingItem {
-		return slices.DeleteFunc(items, func(it body.LogicQueueMappingItem) bool { return it.Gen == old.Gen })
+	return svc.drop(q.ID, old)
+}
+
+// drop removes a segment from this broker's list for a logical queue.
+func (svc *Service) drop(id int32, s segment) error {
+	return svc.o.Statics.Amend(s.topic, id, func(items []body.LogicQueueMappingItem) []body.LogicQueueMappingItem {
+		return slices.DeleteFunc(items, func(it body.LogicQueueMappingItem) bool { return it.Gen == s.Gen })
 	})
 }

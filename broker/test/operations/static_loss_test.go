@@ -1,6 +1,7 @@
 package operations_test
 
 import (
+	"fmt"
 	"strconv"
 	"testing"
 	"time"
@@ -95,20 +96,33 @@ func TestWaitingOrderedPopsGoOnWhenAStaticPartIsGivenUp(t *testing.T) {
 }
 
 func TestLossOfAStaticPartSkipsNothingInAMiddleSegment(t *testing.T) {
-	afterALoss(t, func(f *fleet, c *StaticCluster) {
-		s := f.setup
-		s.FS, s.Conf = vfs.NewMem(), s.Conf+"brokerName=broker-c\n"
-		last := Start(f.T, s)
-		last.CreateGroup("g", nil)
-		c.BeginMove(c.B, last)
-		c.Place(last, 200)
-		c.Send(last, "g")
-		last.Stale.Await(1, []stale.Subscriber{{Group: "g", Topic: "T"}})
-		a := f.standIn()
-		Elapse(5 * time.Minute)
-		a.HangUpAndStop()
-		require.Equal(f, []string{"e", "f", "g"}, pullFromLast(last))
-	})
+	for name, read := range map[string]func(middle, last *Instance) []string{
+		"pulls": func(_, last *Instance) []string { return pullFromLast(last) },
+		"pops":  func(middle, last *Instance) []string { return append(ackAll(middle, true), ackAll(last, true)...) },
+	} {
+		for _, seen := range []bool{true, false} {
+			t.Run(fmt.Sprintf("%s, seen=%t", name, seen), func(t *testing.T) {
+				afterALoss(t, func(f *fleet, c *StaticCluster) {
+					s := f.setup
+					s.FS, s.Conf = vfs.NewMem(), s.Conf+"brokerName=broker-c\n"
+					last := Start(f.T, s)
+					last.CreateGroup("g", nil)
+					c.BeginMove(c.B, last)
+					c.Place(last, 200)
+					c.Send(last, "g")
+					Elapse(time.Minute)
+					if last.Stale.StopAwaiting(func(stale.Subscriber) bool { return true }); seen {
+						last.Stale.Await(1, []stale.Subscriber{{Group: "g", Topic: "T"}})
+					}
+					a := f.standIn()
+					Elapse(10 * time.Minute)
+					f.must("broker retire", "name=broker-a grace=0s")
+					a.HangUpAndStop()
+					require.Equal(f, []string{"e", "f", "g"}, read(c.B, last))
+				})
+			})
+		}
+	}
 }
 
 func TestDiagnosisNamesTheFormerBrokerOfAStaticQueue(t *testing.T) {
