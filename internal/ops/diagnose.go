@@ -330,14 +330,7 @@ func diagnose(before, after *Group, window time.Duration, retries int64) *Diagno
 	d.addPassedOver(after)
 	d.addHidden(after)
 	d.addSharedIDs(before, after)
-	if len(m.unowned) > 0 {
-		f := d.add(UnownedQueue, m.unowned, "")
-		if _, _, isLite := codec.SplitLiteQueue(m.unowned[0].Topic); isLite {
-			f.Advice = "Check that a member subscribes to these lite topics, and that it is not frozen."
-		} else if !slices.ContainsFunc(after.Queues, func(q Progress) bool { return q.Owner != "" || q.Popped }) {
-			f.Advice = "No member reads any queue. Look in the consumers' logs for requests that are refused, or for a frozen member."
-		}
-	}
+	d.addUnowned(after, m.unowned)
 	if len(m.limited) > 0 {
 		broker := m.limited[0].Broker
 		d.add(RateLimited, m.limited, "max.receive.rate is {0} on {1}", after.limits[broker].PerSecond, broker)
@@ -391,6 +384,17 @@ func (d *Diagnosis) addUnreadable(queues []Progress) {
 		f := d.add(Disabled, queues, "{0} on {1}", queues[0].Topic, queues[0].Broker)
 		f.Summary = "The group may not read a topic"
 		f.Advice = "Restore the read permission in the topic's perm or in brokerPermission, or lift the group's ban on it."
+	}
+}
+
+func (d *Diagnosis) addUnowned(g *Group, queues []Progress) {
+	if len(queues) > 0 {
+		f := d.add(UnownedQueue, queues, "")
+		if _, _, isLite := codec.SplitLiteQueue(queues[0].Topic); isLite {
+			f.Advice = "Check that a member subscribes to these lite topics, and that it is not frozen."
+		} else if !slices.ContainsFunc(g.Queues, func(q Progress) bool { return q.Owner != "" || q.Popped }) {
+			f.Advice = "No member reads any queue. Look in the consumers' logs for requests that are refused, or for a frozen member."
+		}
 	}
 }
 
