@@ -217,10 +217,12 @@ func (q *Pull) serve() pullOutcome {
 	return outcome
 }
 
-// mayBeAbandoned reports whether another connection has pulled the queue while q was parked. A client cannot cancel the long
-// poll of a queue that a rebalance takes from it, so it drops the response.
+// mayBeAbandoned reports whether another connection has pulled the queue while q waited for messages. A client cannot cancel
+// the long poll of a queue that a rebalance takes from it, so it drops the response. A pull that has waited for a limit
+// keeps its turn.
 func (q *Pull) mayBeAbandoned() bool {
-	return !q.first && q.svc.o.Offsets.LastPull(q.group.Name, q.topic.Name, q.Header.QueueID).Conn != q.Conn.ID()
+	return !q.first && !q.afterCold && q.grant.N == 0 &&
+		q.svc.o.Offsets.LastPull(q.group.Name, q.topic.Name, q.Header.QueueID).Conn != q.Conn.ID()
 }
 
 func (q *Pull) read() pullOutcome {

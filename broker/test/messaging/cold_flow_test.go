@@ -11,6 +11,7 @@ import (
 	"skylark/broker/coldctr"
 	. "skylark/broker/internal/brokertest"
 	"skylark/codec"
+	"skylark/codec/body"
 	"skylark/internal/vfs"
 )
 
@@ -52,6 +53,27 @@ func TestColdFlowControl(t *testing.T) {
 		require.True(t, busy())
 		time.Sleep(coldctr.Interval)
 		require.False(t, busy())
+	})
+}
+
+func TestColdPullIsServedWhileFiltersDiffer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := Start(t, Setup{FS: vfs.NewMem(), Virtual: true, Conf: coldConf})
+		b.CreateGroup("g", nil)
+		for i := range 10 {
+			b.MustSend("T", 0, "TAGS\x01A", fmt.Sprint(i))
+		}
+		b.WaitQueue("T", 0, 10)
+		pull := func(expression string) []string {
+			p, c := b.Dial(), Consumer(t, "g", 1, "T "+expression)
+			c.ConsumeType = body.ConsumeActively
+			p.Beat(expression, c)
+			return Bodies(t, AwaitFor(t, p.Begin(PullWith("g", "T", 0, 0, func(h *codec.PullMessageHeader) {
+				h.SysFlag, h.SubVersion = 0, 1
+			})), time.Minute))
+		}
+		require.Len(t, pull("A"), 10)
+		require.Equal(t, []string{"0"}, pull("A||B"))
 	})
 }
 
