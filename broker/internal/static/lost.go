@@ -79,14 +79,14 @@ func (svc *Service) hasLost(q *statictopic.Queue, n int, orSilent bool) bool {
 }
 
 // startAfterLoss has the groups without a later offset begin the segment i at its first message. Those that are not known
-// to read the topic get no offset, since it would show as lag.
+// to read the topic get no offset, since it would show as lag. The loss of another queue may have left them awaited since 1.
 func (svc *Service) startAfterLoss(q *statictopic.Queue, i int) error {
 	var others []stale.Subscriber
 	for _, g := range svc.o.Groups.All() {
 		s := stale.Subscriber{Group: g.Name, Topic: q.Topic}
 		if insight.IsOwnGroup(g.Name) {
 			continue
-		} else if svc.o.Stale.AwaitedSince(s) == 0 && len(svc.o.Offsets.Offsets(g.Name, q.Topic)) == 0 {
+		} else if svc.o.Stale.AwaitedSince(s) <= 1 && len(svc.o.Offsets.Offsets(g.Name, q.Topic)) == 0 {
 			others = append(others, s)
 		} else if err := svc.startUnlessBegun(q, i, g.Name); err != nil {
 			return err

@@ -38,7 +38,7 @@ func (f *fleet) standIn() *Instance {
 	s.FS = vfs.NewMem()
 	a := Start(f.T, s)
 	a.CreateGroup("g", nil)
-	Permitted(f, a.Do(StaticRequest(f.T, "T", 9, 0, func(h *codec.CreateTopicRequestHeader, d *body.TopicQueueMappingDetail) {
+	Permitted(f, a.Do(StaticRequest(f.T, "T", 1, 0, func(h *codec.CreateTopicRequestHeader, d *body.TopicQueueMappingDetail) {
 		h.ReadQueueNums, h.WriteQueueNums, d.TotalQueues = 1, 1, 2
 	})))
 	Elapse(2 * time.Second)
@@ -123,6 +123,23 @@ func TestLossOfAStaticPartSkipsNothingInAMiddleSegment(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestGivingUpSeveralStaticQueuesGivesOtherGroupsNoLag(t *testing.T) {
+	afterALoss(t, func(f *fleet, c *StaticCluster) {
+		Permitted(f, c.B.Do(StaticRequest(f.T, "T", 9, 0, func(h *codec.CreateTopicRequestHeader, d *body.TopicQueueMappingDetail) {
+			h.ReadQueueNums, h.WriteQueueNums, d.TotalQueues, d.BrokerName = 4, 4, 2, "broker-b"
+			d.HostedQueues[0] = []body.LogicQueueMappingItem{{BrokerName: "broker-a", QueueID: 1, EndOffset: -1},
+				{Gen: 1, BrokerName: "broker-b", QueueID: 3, LogicOffset: 100, EndOffset: -1}}
+		})))
+		c.B.MustSend("T", 0, "", "x")
+		c.B.CreateGroup("unrelated", nil)
+		f.standIn()
+		Elapse(5 * time.Minute)
+		f.must("broker retire", "name=broker-a grace=0s")
+		require.Zero(f, c.B.LagOf("unrelated"))
+		require.Equal(f, []string{"e", "f"}, pullFromLast(c.B))
+	})
 }
 
 func TestDiagnosisNamesTheFormerBrokerOfAStaticQueue(t *testing.T) {
