@@ -70,6 +70,9 @@ func (c *StaticCluster) Place(leader *Instance, at int64) {
 	}
 }
 
+// ForgetFirstSegment leaves that one out of later moves, as mqadmin does once the leader has dropped it.
+func (c *StaticCluster) ForgetFirstSegment() { c.items = c.items[1:] }
+
 // Send returns the logical offset, once the message can be read.
 func (c *StaticCluster) Send(leader *Instance, text string) string {
 	c.t.Helper()

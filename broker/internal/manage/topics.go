@@ -93,6 +93,7 @@ func (svc *Service) UpdateStaticTopic(c body.TopicConfig, d *body.TopicQueueMapp
 	if err := svc.o.StaticQueues.HandOnResets(d); err != nil {
 		return err
 	}
+	svc.o.StaticQueues.CarryLosses(d)
 	if err := svc.storeStaticTopic(&c, d, force); err != nil {
 		if errors.Is(err, statictopic.ErrInvalid) {
 			return refusal.Newf(codec.RespInvalidParameter, "%v", err)
@@ -104,6 +105,11 @@ func (svc *Service) UpdateStaticTopic(c body.TopicConfig, d *body.TopicQueueMapp
 	}
 	svc.o.StaticQueues.OfferResets(d)
 	return nil
+}
+
+// OwedGroups is static.Service.OwedGroups.
+func (svc *Service) OwedGroups(topicName string) []string {
+	return svc.o.StaticQueues.OwedGroups(topicName)
 }
 
 // storeStaticTopic stores the mapping first, because the topic's registration carries it.

@@ -110,6 +110,11 @@ func (p *topicProcessor) stats(_ *rpc.Request, h *codec.TopicRequestHeader) resp
 }
 
 func (p *topicProcessor) groups(r *rpc.Request, h *codec.TopicRequestHeader) response {
+	if r.Cmd.Lookup(insight.Owed) != nil {
+		caller := p.guard.caller(r)
+		return jsonBody(&insight.OwedGroups{Owed: slices.DeleteFunc(p.manage.OwedGroups(h.Topic),
+			func(g string) bool { return caller.Group(g, reqtable.Get) != nil })})
+	}
 	groups := p.manage.GroupsOf(h.Topic)
 	if r.Cmd.Lookup(insight.WithReaders) == nil {
 		return jsonBody(&body.GroupList{GroupList: groups})

@@ -7,7 +7,10 @@ import (
 
 	"skylark/broker/internal/stale"
 	"skylark/broker/statictopic"
+	"skylark/client"
+	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/protocol"
 	"skylark/internal/shared/insight"
 )
 
@@ -81,19 +84,18 @@ func (svc *Service) hasLost(q *statictopic.Queue, n int, orSilent bool) bool {
 // startAfterLoss has the groups without a later offset begin the segment i at its first message. Those that are not known
 // to read the topic get no offset, since it would show as lag. The loss of another queue may have left them awaited since 1.
 func (svc *Service) startAfterLoss(q *statictopic.Queue, i int) error {
-	var others []stale.Subscriber
+	var others []string
 	for _, g := range svc.o.Groups.All() {
 		s := stale.Subscriber{Group: g.Name, Topic: q.Topic}
 		if insight.IsOwnGroup(g.Name) {
 			continue
 		} else if svc.o.Stale.AwaitedSince(s) <= 1 && len(svc.o.Offsets.Offsets(g.Name, q.Topic)) == 0 {
-			others = append(others, s)
+			others = append(others, g.Name)
 		} else if err := svc.startUnlessBegun(q, i, g.Name); err != nil {
 			return err
 		}
 	}
-	svc.o.Stale.Await(1, others)
-	svc.o.Stale.Save()
+	svc.owe(q.Topic, others)
 	return nil
 }
 
@@ -106,4 +108,91 @@ func (svc *Service) startUnlessBegun(q *statictopic.Queue, i int, group string) 
 	}
 	next := svc.segment(q, i)
 	return next.commit(group, next.Physical(0))
+}
+
+// CarryLosses is called before the broker stores a mapping, so that a move keeps what the groups are owed after a loss.
+// A broker that does not answer must not stop the change, since it may be the lost one.
+func (svc *Service) CarryLosses(next *body.TopicQueueMappingDetail) {
+	own := svc.o.Statics.Get(next.Topic)
+	if own != nil && svc.followsLoss(own) { // nothing shows the loss once a queue has moved back to the empty broker
+		var all []string
+		for _, g := range svc.o.Groups.All() {
+			all = append(all, g.Name)
+		}
+		svc.owe(next.Topic, all)
+	}
+	asked := map[string]bool{}
+	for id, items := range next.HostedQueues {
+		n := len(items)
+		if n < 2 || items[n-1].BrokerName != next.BrokerName || asked[items[n-2].BrokerName] {
+			continue
+		} else if own != nil {
+			if taken, _ := segmentIn(own.HostedQueues[id], items[n-1]); taken {
+				continue
+			}
+		}
+		asked[items[n-2].BrokerName] = true
+		_ = svc.inherit(next.Topic, items[n-2].BrokerName) // Trim repeats it
+	}
+}
+
+// followsLoss reports whether one of this broker's lists has a lost segment. It gets each other broker's mapping once.
+func (svc *Service) followsLoss(own *body.TopicQueueMappingDetail) bool {
+	mappings := map[string]*body.TopicQueueMappingDetail{own.BrokerName: own}
+	for id, items := range own.HostedQueues {
+		for i := range len(items) - 1 {
+			name := items[i].BrokerName
+			if _, asked := mappings[name]; !asked {
+				mappings[name], _ = svc.mappingOf(own.Topic, name)
+			}
+			if theirs := mappings[name]; theirs != nil {
+				if listed, _ := segmentIn(theirs.HostedQueues[id], items[i]); listed {
+					continue
+				} else if lost, _ := svc.segment(queueOf(own.Topic, items), i).isLost(); lost {
+					return true
+				}
+			}
+		}
+	}
+	return false
+}
+
+// OwedGroups returns the groups that begin a topic's queues at the first message, where they have no offset.
+func (svc *Service) OwedGroups(topic string) (groups []string) {
+	for _, g := range svc.o.Groups.All() {
+		if svc.o.Stale.AwaitedSince(stale.Subscriber{Group: g.Name, Topic: topic}) == 1 {
+			groups = append(groups, g.Name)
+		}
+	}
+	return groups
+}
+
+// inherit takes over the OwedGroups of a queue's former broker.
+func (svc *Service) inherit(topic, broker string) error {
+	req := protocol.NewRequest(codec.ReqQueryTopicConsumeByWho, &codec.TopicRequestHeader{Topic: topic})
+	req.Set(insight.Owed, "true")
+	answer, err := svc.call(topic, broker, req)
+	if err == nil {
+		err = client.Check(req, answer)
+	}
+	var theirs insight.OwedGroups
+	if err == nil {
+		err = body.Decode(answer.Body, &theirs)
+	}
+	svc.owe(topic, theirs.Owed)
+	return err
+}
+
+// owe adds to the OwedGroups.
+func (svc *Service) owe(topic string, groups []string) {
+	var list []stale.Subscriber
+	for _, group := range groups {
+		if !insight.IsOwnGroup(group) {
+			list = append(list, stale.Subscriber{Group: group, Topic: topic})
+		}
+	}
+	if len(list) > 0 {
+		svc.o.Stale.Await(1, list)
+		svc.o.Stale.Save()
+	}
 }

@@ -141,6 +141,9 @@ func (svc *Service) Trim(q *statictopic.Queue) error {
 	if lost {
 		err = svc.giveUpAsLeader(q, i)
 	}
+	if err == nil {
+		err = svc.inherit(q.Topic, old.BrokerName)
+	}
 	if err != nil {
 		return err
 	}

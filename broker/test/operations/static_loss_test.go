@@ -142,6 +142,32 @@ func TestGivingUpSeveralStaticQueuesGivesOtherGroupsNoLag(t *testing.T) {
 	})
 }
 
+func TestMoveAfterALossSkipsNothing(t *testing.T) {
+	for name, read := range map[string]func(former, leader *Instance) []string{
+		"pulls": func(_, leader *Instance) []string { return pullFromLast(leader) },
+		"pops":  func(former, leader *Instance) []string { return append(ackAll(former, true), ackAll(leader, true)...) },
+	} {
+		for _, dropped := range []bool{true, false} {
+			t.Run(fmt.Sprintf("%s, dropped=%t", name, dropped), func(t *testing.T) {
+				afterALoss(t, func(f *fleet, c *StaticCluster) {
+					a := f.standIn()
+					if dropped {
+						Elapse(5 * time.Minute)
+						c.ForgetFirstSegment()
+					}
+					c.A, c.ReleaseFirst = a, true
+					c.BeginMove(c.B, a)
+					c.Place(a, 200)
+					c.Send(a, "g")
+					c.Send(a, "h")
+					Elapse(time.Hour)
+					require.Equal(f, []string{"e", "f", "g", "h"}, read(c.B, a))
+				})
+			})
+		}
+	}
+}
+
 func TestDiagnosisNamesTheFormerBrokerOfAStaticQueue(t *testing.T) {
 	afterALoss(t, func(f *fleet, c *StaticCluster) {
 		f.a = c.B // it gets the member
