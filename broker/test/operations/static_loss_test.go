@@ -127,11 +127,12 @@ func TestLossOfAStaticPartSkipsNothingInAMiddleSegment(t *testing.T) {
 
 func TestGivingUpSeveralStaticQueuesGivesOtherGroupsNoLag(t *testing.T) {
 	afterALoss(t, func(f *fleet, c *StaticCluster) {
-		Permitted(f, c.B.Do(StaticRequest(f.T, "T", 9, 0, func(h *codec.CreateTopicRequestHeader, d *body.TopicQueueMappingDetail) {
+		req := StaticRequest(f.T, "T", 9, 0, func(h *codec.CreateTopicRequestHeader, d *body.TopicQueueMappingDetail) {
 			h.ReadQueueNums, h.WriteQueueNums, d.TotalQueues, d.BrokerName = 4, 4, 2, "broker-b"
 			d.HostedQueues[0] = []body.LogicQueueMappingItem{{BrokerName: "broker-a", QueueID: 1, EndOffset: -1},
 				{Gen: 1, BrokerName: "broker-b", QueueID: 3, LogicOffset: 100, EndOffset: -1}}
-		})))
+		})
+		Permitted(f, c.B.Do(req))
 		c.B.MustSend("T", 0, "", "x")
 		c.B.CreateGroup("unrelated", nil)
 		f.standIn()

@@ -85,8 +85,8 @@ type PulledQueue struct {
 // subscribing or committing. The response has the field HiddenReaders if the caller may not see some of them.
 const WithReaders, HiddenReaders = "skylarkWithReaders", "skylarkHiddenReaders"
 
-// Owed is a field of QUERY_TOPIC_CONSUME_BY_WHO. It asks instead for the groups that are owed all messages of a static topic,
-// because their offsets may have been lost with a broker. A broker that knows the field answers with an OwedGroups.
+// Owed is a field of QUERY_TOPIC_CONSUME_BY_WHO. It asks instead for the groups that are owed all messages of a static
+// topic, because their offsets may have been lost with a broker. A broker that knows the field answers with an OwedGroups.
 const Owed = "skylarkOwed"
 
 // OwedGroups is empty if it is decoded from the ordinary response.
