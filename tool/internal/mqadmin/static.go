@@ -53,9 +53,9 @@ func (c *call) beginStaticChange() (*staticChange, error) {
 	s.base = s.outline()
 	s.resumeMoves(s.masters)
 	if c.has("mapFile") {
-		return s, cmp.Or(s.readMapFile(), s.checkLeaders())
+		return s, cmp.Or(s.readMapFile(), s.checkLeaders(), s.checkFormerBrokers())
 	}
-	return s, cmp.Or(s.selectTargets(), s.checkLeaders())
+	return s, cmp.Or(s.selectTargets(), s.checkLeaders(), s.checkFormerBrokers())
 }
 
 func (s *staticChange) readLayout() (*layout, error) {
@@ -122,6 +122,20 @@ func (s *staticChange) checkComplete() error {
 		if s.queues[id] == nil {
 			return fmt.Errorf("no registered broker has queue %d of %s; start its broker, or finish an interrupted "+
 				"updateStaticTopic by giving its .after file to -mf", id, s.topic)
+		}
+	}
+	return nil
+}
+
+// checkFormerBrokers refuses to give the topic to a broker that has lost it, since that gives up its messages for good. Its
+// volume may only not be mounted.
+func (s *staticChange) checkFormerBrokers() error {
+	for _, id := range slices.Sorted(maps.Keys(s.queues)) {
+		for _, it := range s.queues[id][:len(s.queues[id])-1] {
+			if _, up := s.masters[it.BrokerName]; up && s.base.shares[it.BrokerName] == nil && !s.on("forceReplace") {
+				return ops.Invalidf("%s no longer has %s, although queue %d has older messages there; restore its store, or "+
+					"add -fr true to give those messages up", it.BrokerName, s.topic, id)
+			}
 		}
 	}
 	return nil

@@ -146,7 +146,10 @@ remappingStaticTopic -b broker-a -t S | new mapping
 ? sendMessage -t S -p one | ^broker-a`)
 	lose()
 	b, _ := s.addBroker("brokerName=broker-b")
-	s.play("updateStaticTopic -b broker-a -t S -qn 1 | new mapping")
+	s.play(`
+! updateStaticTopic -b broker-a -t S -qn 2 | broker-b no longer has S, although queue 0 has older messages there.*-fr true
+! remappingStaticTopic -b broker-b -t S | broker-b no longer has S
+updateStaticTopic -b broker-a -t S -qn 1 -fr true | new mapping`)
 	s.requireQueue(s.BrokerAddr(), 0, "10000:one")
 	s.play("remappingStaticTopic -b broker-b -t S | new mapping\n? sendMessage -t S -p two | ^broker-b")
 	s.requireQueue(b, 0, "10000:one", "20000:two")
