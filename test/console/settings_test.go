@@ -158,7 +158,7 @@ func TestComposedTextsInChinese(t *testing.T) {
 	f("topic/purge", `{topic: 't'}`,
 		"^清空主题 t：丢弃 3 条消息，a 有 3 条未读，b 有 2 条未读，([cde] 有 1 条未读，){3}另有 1 个[^a-z]+$")
 	f("topic/purge", `{topic: 't', before: '1h'}`, `^清除主题 t 在 \S+ 之前的消息：丢弃 0 条消息`)
-	f("topic/update", `{topic: 't', attributes: {'reserve.time': '1'}}`, `^修改主题 t： \+reserve.time=1；丢弃 0 条消息`)
+	f("topic/update", `{topic: 't', attributes: {'reserve.time': '1'}}`, `^修改主题 t：\+reserve.time=1；丢弃 0 条消息`)
 	f("group/delete", `{group: 'a'}`, "^删除消费组 a 及其位点$")
 	f("message/import", `{topic: 't', lines: '{"bod":1}'}`, "^第 1 行不是消息：未知的字段")
 	f("apply", `{manifest: 'topics:\n- name: x\n- name: x\n- nme: y'}`,
