@@ -92,7 +92,7 @@ func TestLimitedUsers(t *testing.T) {
 		send := login(user)
 		s.must(send(1))
 		err := send(40)
-		if strings.HasSuffix(text, "connections") {
+		if strings.Contains(text, " connection") {
 			s.must(err)
 			err = login(user)(1)
 			s.must(send(1))

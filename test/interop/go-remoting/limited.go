@@ -60,7 +60,7 @@ func limitedUsers(s *scope) string {
 		user, text, _ := strings.Cut(entry, "=")
 		send := login(user)
 		err := send()
-		if must(err); strings.HasSuffix(text, "connections") {
+		if must(err); strings.Contains(text, " connection") {
 			err = login(user)()
 			must(send())
 		}

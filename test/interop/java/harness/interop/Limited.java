@@ -62,7 +62,7 @@ final class Limited {
             Sender first = login.as(user);
             first.send("m");
             acked++;
-            Sender over = text.endsWith("connections") ? login.as(user) : first;
+            Sender over = text.contains(" connection") ? login.as(user) : first;
             try {
                 for (; acked < 1000; acked++) over.send("m");
             } catch (Exception e) {
