@@ -106,6 +106,9 @@ func diagnoseAll(t *testing.T, c client, list []patient) {
 				if text := p.check(c, admin); p.flags != "--ordered" {
 					assert.NotContains(t, text, "stuck-ordered-message", "not even while the group starts")
 				}
+				if p.want == "healthy" {
+					p.checkBegun(c, admin)
+				}
 			}
 			if assert.EventuallyWithT(t, check, 90*time.Second, time.Second) && p.want == "healthy" {
 				p.check(t, admin) // and it stays so
@@ -148,6 +151,22 @@ func feedPatients(t *testing.T, sys *system) {
 			<-tick
 		}
 	}()
+}
+
+// checkBegun fails until the group has moved in each queue. A Go push consumer that hears of the reset gives its queues up
+// until its next rebalance, and a group that only filters looks healthy before that too.
+func (p patient) checkBegun(t assert.TestingT, admin adminFunc) {
+	var g struct {
+		Queues []struct {
+			Topic     string
+			Committed int64
+		}
+	}
+	assert.NoError(t, json.Unmarshal(admin(t, "group get "+p.group), &g))
+	assert.NotEmpty(t, g.Queues)
+	for _, q := range g.Queues {
+		assert.True(t, q.Topic != p.topic || q.Committed > 0, "%s has not begun", p.group)
+	}
 }
 
 func (p patient) check(t assert.TestingT, admin adminFunc) (text string) {
