@@ -45,10 +45,8 @@ func (s *Session) strandedIn(ctx context.Context, group, topic string) (list []s
 		up[r.Broker.Name] = r.Broker
 	}
 	hasBegun := func(it body.LogicQueueMappingItem) bool {
-		var at codec.OffsetResponseHeader
-		resp, err := s.Call(ctx, up[it.BrokerName], Request(codec.ReqQueryConsumerOffset, &codec.QueryConsumerOffsetRequestHeader{
-			TopicHeader: physical, ConsumerGroup: group, Topic: topic, QueueID: it.QueueID, SetZeroIfNotFound: new(false)}))
-		return err == nil && codec.DecodeHeader(resp, &at) == nil && int64(at.Offset) > it.StartOffset
+		at, err := s.storedOffset(ctx, up[it.BrokerName], group, topic, it.QueueID)
+		return err == nil && int64(at) > it.StartOffset
 	}
 	for _, r := range shares {
 		if r.Value.MappingDetail == nil {

@@ -80,13 +80,18 @@ func decodeOffset(resp *codec.Command, err error) (codec.QueueOffset, error) {
 
 // committed returns a group's offset in a queue, or the queue's first one.
 func (s *Session) committed(ctx context.Context, q Queue, group string) (codec.QueueOffset, error) {
-	h := &codec.QueryConsumerOffsetRequestHeader{TopicHeader: physical, ConsumerGroup: group, Topic: q.Topic, QueueID: q.ID,
-		SetZeroIfNotFound: new(false)}
-	at, err := decodeOffset(s.Call(ctx, q.At, Request(codec.ReqQueryConsumerOffset, h)))
+	at, err := s.storedOffset(ctx, q.At, group, q.Topic, q.ID)
 	if client.IsResponse(err, codec.RespQueryNotFound) {
 		err = nil
 	}
 	return min(max(at, q.MinOffset), q.MaxOffset), err
+}
+
+// storedOffset returns a group's offset in a physical queue as the broker has it, or the error RespQueryNotFound.
+func (s *Session) storedOffset(ctx context.Context, b Broker, group, topic string, id int32) (codec.QueueOffset, error) {
+	h := &codec.QueryConsumerOffsetRequestHeader{TopicHeader: physical, ConsumerGroup: group, Topic: topic, QueueID: id,
+		SetZeroIfNotFound: new(false)}
+	return decodeOffset(s.Call(ctx, b, Request(codec.ReqQueryConsumerOffset, h)))
 }
 
 // Commit sets a group's offset in a queue.
