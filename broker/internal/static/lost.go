@@ -7,7 +7,6 @@ import (
 
 	"skylark/broker/internal/stale"
 	"skylark/broker/statictopic"
-	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/protocol"
@@ -160,21 +159,23 @@ func (svc *Service) followsLoss(own *body.TopicQueueMappingDetail) bool {
 // OwedGroups returns the groups that begin a topic's queues at the first message, where they have no offset.
 func (svc *Service) OwedGroups(topic string) (groups []string) {
 	for _, g := range svc.o.Groups.All() {
-		if svc.o.Stale.AwaitedSince(stale.Subscriber{Group: g.Name, Topic: topic}) == 1 {
+		if svc.isOwed(g.Name, topic) {
 			groups = append(groups, g.Name)
 		}
 	}
 	return groups
 }
 
+// isOwed reports whether a group is one of the OwedGroups.
+func (svc *Service) isOwed(group, topic string) bool {
+	return svc.o.Stale.AwaitedSince(stale.Subscriber{Group: group, Topic: topic}) == 1
+}
+
 // inherit takes over the OwedGroups of a queue's former broker.
 func (svc *Service) inherit(topic, broker string) error {
 	req := protocol.NewRequest(codec.ReqQueryTopicConsumeByWho, &codec.TopicRequestHeader{Topic: topic})
 	req.Set(insight.Owed, "true")
-	answer, err := svc.call(topic, broker, req)
-	if err == nil {
-		err = client.Check(req, answer)
-	}
+	answer, err := svc.request(topic, broker, req)
 	var theirs insight.OwedGroups
 	if err == nil {
 		err = body.Decode(answer.Body, &theirs)

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"skylark/broker/internal/refusal"
-	"skylark/broker/internal/stale"
 	"skylark/broker/statictopic"
 	"skylark/codec"
 )
@@ -94,7 +93,7 @@ func (svc *Service) ConsumerOffset(q *statictopic.Queue, h codec.QueryConsumerOf
 			return at, nil
 		}
 	}
-	if orStart && svc.o.Stale.AwaitedSince(stale.Subscriber{Group: h.ConsumerGroup, Topic: q.Topic}) == 1 {
+	if orStart && svc.isOwed(h.ConsumerGroup, q.Topic) {
 		return svc.MinOffset(q) // it is owed all messages, such as those after a lost segment
 	}
 	if s := svc.segment(q, 0); s.local {

@@ -162,7 +162,11 @@ func (svc *Service) call(topic, broker string, req *codec.Command) (*codec.Comma
 
 // ask is call for a request that must succeed.
 func (svc *Service) ask(topic, broker string, code int, header any) (*codec.Command, error) {
-	req := protocol.NewRequest(code, header)
+	return svc.request(topic, broker, protocol.NewRequest(code, header))
+}
+
+// request is call with a refusal as an error.
+func (svc *Service) request(topic, broker string, req *codec.Command) (*codec.Command, error) {
 	answer, err := svc.call(topic, broker, req)
 	if err != nil {
 		return nil, err
