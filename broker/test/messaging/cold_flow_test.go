@@ -18,16 +18,22 @@ import (
 // coldConf counts everything as cold.
 const coldConf = "coldDataFlowControlEnable=true\naccessMessageInMemoryHotRatio=0\ncgColdReadThreshold=100\n"
 
+// tenColdMessages starts a broker with the group g and the messages "0" to "9" in T.
+func tenColdMessages(t *testing.T, properties string) *Instance {
+	b := Start(t, Setup{FS: vfs.NewMem(), Virtual: true, Conf: coldConf})
+	b.CreateGroup("g", nil)
+	for i := range 10 {
+		b.MustSend("T", 0, properties, fmt.Sprint(i))
+	}
+	b.WaitQueue("T", 0, 10)
+	return b
+}
+
 // A group over its threshold is slowed down until the counts are cleared: a pull consumer waits and gets one message, a
 // push consumer is told to come back.
 func TestColdFlowControl(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := Start(t, Setup{FS: vfs.NewMem(), Virtual: true, Conf: coldConf})
-		b.CreateGroup("g", nil)
-		for i := range 10 {
-			b.MustSend("T", 0, "", fmt.Sprint(i))
-		}
-		b.WaitQueue("T", 0, 10)
+		b := tenColdMessages(t, "")
 		pull := func(at codec.QueueOffset) (n int, took time.Duration) {
 			began := time.Now()
 			answer, _ := b.Pull("T", 0, at)
@@ -58,12 +64,7 @@ func TestColdFlowControl(t *testing.T) {
 
 func TestColdPullIsServedWhileFiltersDiffer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := Start(t, Setup{FS: vfs.NewMem(), Virtual: true, Conf: coldConf})
-		b.CreateGroup("g", nil)
-		for i := range 10 {
-			b.MustSend("T", 0, "TAGS\x01A", fmt.Sprint(i))
-		}
-		b.WaitQueue("T", 0, 10)
+		b := tenColdMessages(t, "TAGS\x01A")
 		pull := func(expression string) []string {
 			p, c := b.Dial(), Consumer(t, "g", 1, "T "+expression)
 			c.ConsumeType = body.ConsumeActively

@@ -59,6 +59,19 @@ func pullFromLast(b *Instance) []string {
 	return got
 }
 
+// readTwoSegments has each kind of consumer that starts at the end read a queue that has moved between two brokers.
+var readTwoSegments = map[string]func(former, leader *Instance) []string{
+	"pulls": func(_, leader *Instance) []string { return pullFromLast(leader) },
+	"pops":  func(former, leader *Instance) []string { return append(ackAll(former, true), ackAll(leader, true)...) },
+}
+
+// startThird starts an empty broker-c.
+func (f *fleet) startThird() *Instance {
+	s := f.setup
+	s.FS, s.Conf = vfs.NewMem(), s.Conf+"brokerName=broker-c\n"
+	return Start(f.T, s)
+}
+
 func TestEmptyBrokerGivesUpALostPartOfAStaticQueue(t *testing.T) {
 	for name, read := range map[string]func(b *Instance) []string{
 		"running pulls": func(b *Instance) []string { got, _ := b.PullOn(1, 1); return got },
@@ -96,16 +109,11 @@ func TestWaitingOrderedPopsGoOnWhenAStaticPartIsGivenUp(t *testing.T) {
 }
 
 func TestLossOfAStaticPartSkipsNothingInAMiddleSegment(t *testing.T) {
-	for name, read := range map[string]func(middle, last *Instance) []string{
-		"pulls": func(_, last *Instance) []string { return pullFromLast(last) },
-		"pops":  func(middle, last *Instance) []string { return append(ackAll(middle, true), ackAll(last, true)...) },
-	} {
+	for name, read := range readTwoSegments {
 		for _, seen := range []bool{true, false} {
 			t.Run(fmt.Sprintf("%s, seen=%t", name, seen), func(t *testing.T) {
 				afterALoss(t, func(f *fleet, c *StaticCluster) {
-					s := f.setup
-					s.FS, s.Conf = vfs.NewMem(), s.Conf+"brokerName=broker-c\n"
-					last := Start(f.T, s)
+					last := f.startThird()
 					last.CreateGroup("g", nil)
 					c.BeginMove(c.B, last)
 					c.Place(last, 200)
@@ -144,10 +152,7 @@ func TestGivingUpSeveralStaticQueuesGivesOtherGroupsNoLag(t *testing.T) {
 }
 
 func TestMoveAfterALossSkipsNothing(t *testing.T) {
-	for name, read := range map[string]func(former, leader *Instance) []string{
-		"pulls": func(_, leader *Instance) []string { return pullFromLast(leader) },
-		"pops":  func(former, leader *Instance) []string { return append(ackAll(former, true), ackAll(leader, true)...) },
-	} {
+	for name, read := range readTwoSegments {
 		for _, dropped := range []bool{true, false} {
 			t.Run(fmt.Sprintf("%s, dropped=%t", name, dropped), func(t *testing.T) {
 				afterALoss(t, func(f *fleet, c *StaticCluster) {
@@ -195,9 +200,7 @@ func TestManifestsLeaveStaticTopicsAlone(t *testing.T) {
 		require.Equal(f, "plain", m.Topics[0].Name)
 		require.Equal(f, "the file leaves out static topics, which mqadmin updateStaticTopic creates: T", f.warnings())
 
-		s := f.setup
-		s.FS, s.Conf = vfs.NewMem(), s.Conf+"brokerName=broker-c\n"
-		Start(f.T, s)
+		f.startThird()
 		Elapse(time.Second)
 		apply := func(entry string) error {
 			_, err := ops.NewSession(f.target).Apply(f.Context(), &ops.ApplyArgs{Manifest: "topics: [" + entry + "]"})
