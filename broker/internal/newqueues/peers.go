@@ -76,7 +76,7 @@ func (svc *Service) startGroupsOf(addr, name string, queues int32) error {
 		}
 		commits, err := svc.hasOffset(addr, group, name, queues)
 		if physical, _ := svc.ownQueues(name); commits && len(physical) == 0 { // any queue here has moved here
-			svc.await(1, stale.Subscriber{Group: group, Topic: name})
+			svc.await(stale.Always, stale.Subscriber{Group: group, Topic: name})
 		} else if commits {
 			err = svc.o.Offsets.StartAtBeginning(group, name, physical)
 		}

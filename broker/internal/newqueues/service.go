@@ -234,7 +234,7 @@ func (svc *Service) awaitInHidden(name string, ids []int32) {
 	if len(used) == 0 || t == nil || !svc.isOrdinary(name) || svc.o.Statics.Get(name) != nil {
 		return
 	} else if used[0] < t.Config.WriteQueueNums { // any of its messages may have come after a group began
-		since = 1
+		since = stale.Always
 	}
 	var list []stale.Subscriber
 	for _, group := range svc.o.Offsets.GroupsOf(name) {

@@ -1,14 +1,20 @@
 package stale
 
 import (
-	"slices"
+	"cmp"
 	"strings"
 )
 
 // A clustering group that begins a topic while this broker is out of the routes comes here later than the producers. The
-// table keeps the time of the broker's return, until the group has its offsets here. It keeps maxIdle of these entries too.
-// The same goes for a group that begins while a queue is hidden.
-const awaitedPrefix = broadcasters + "-awaited "
+// table keeps the time of the broker's return, until the group has its offsets here. The same goes for a group that begins
+// while a queue is hidden.
+const (
+	awaitedPrefix = broadcasters + "-awaited "
+	// maxAwaited bounds these entries. Further groups share one entry of anyGroup for each topic, which lasts as long as the
+	// topic. So a new group may get old messages, but none skips any.
+	maxAwaited = 1 << 14
+	anyGroup   = "*"
+)
 
 // Subscriber is a clustering group in one topic.
 type Subscriber struct{ Group, Topic string }
@@ -18,8 +24,14 @@ func (s Subscriber) name() string { return awaitedPrefix + s.Group + " " + s.Top
 // Everyone stands for all groups and topics while the broker does not know yet which it must await.
 var Everyone Subscriber
 
+// Always is the time of a group that is owed all messages of a topic.
+const Always = 1
+
 // AwaitedSince returns the time in ms from which a group is owed a topic's messages, or 0. It does not wait.
-func (t *Table) AwaitedSince(s Subscriber) int64 { return t.millisOf(s.name()) }
+func (t *Table) AwaitedSince(s Subscriber) int64 {
+	own, shared := t.millisOf(s.name()), t.millisOf(Subscriber{anyGroup, s.Topic}.name())
+	return min(cmp.Or(own, shared), cmp.Or(shared, own))
+}
 
 // Awaits reports whether there is an entry for a subscriber or for Everyone. It does not wait.
 func (t *Table) Awaits(s Subscriber) bool {
@@ -27,10 +39,32 @@ func (t *Table) Awaits(s Subscriber) bool {
 }
 
 // Await sets the result of AwaitedSince for those that have none.
-func (t *Table) Await(since int64, list []Subscriber) {
-	t.addTimes(awaitedPrefix, since, func(yield func(string) bool) {
-		slices.Values(list)(func(s Subscriber) bool { return yield(s.name()) })
-	})
+func (t *Table) Await(since int64, list []Subscriber) { t.await(since, list, false) }
+
+// OweAll sets the result of AwaitedSince to Always.
+func (t *Table) OweAll(list []Subscriber) { t.await(Always, list, true) }
+
+func (t *Table) await(since int64, list []Subscriber, replace bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	room := maxAwaited
+	for name := range t.topics.All() {
+		if strings.HasPrefix(name, awaitedPrefix) {
+			room--
+		}
+	}
+	for _, s := range list {
+		own := t.Get(s.name()) != nil
+		if earlier := t.AwaitedSince(s); earlier != 0 && earlier <= since || own && !replace {
+			continue
+		} else if !own && s != Everyone {
+			if room--; room < 0 {
+				s.Group = anyGroup
+			}
+		}
+		t.set(s.name(), Deletion{Millis: since})
+		t.changed(s.name())
+	}
 }
 
 // StopAwaiting removes the entries that match.

@@ -53,18 +53,11 @@ func (t *Table) SetIdle(r Reader, since int64) {
 
 // AddIdle is SetIdle for those of many readers that have no entry.
 func (t *Table) AddIdle(since int64, readers iter.Seq[Reader]) {
-	t.addTimes(idlePrefix, since, func(yield func(string) bool) {
-		readers(func(r Reader) bool { return yield(r.name()) })
-	})
-}
-
-// addTimes gives a time to the names that have none, and then keeps the newest maxIdle entries with their prefix.
-func (t *Table) addTimes(prefix string, since int64, names iter.Seq[string]) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	added := 0
-	for name := range names {
-		if t.Get(name) == nil {
+	for r := range readers {
+		if name := r.name(); t.Get(name) == nil {
 			t.set(name, Deletion{Millis: since})
 			t.changed(name)
 			if added++; added == maxIdle {
@@ -77,7 +70,7 @@ func (t *Table) addTimes(prefix string, since int64, names iter.Seq[string]) {
 	}
 	var all []*Topic
 	for name, entry := range t.topics.All() {
-		if strings.HasPrefix(name, prefix) {
+		if strings.HasPrefix(name, idlePrefix) {
 			all = append(all, entry)
 		}
 	}
