@@ -42,7 +42,9 @@ func (s *Session) strandedIn(ctx context.Context, group, topic string) (list []s
 	shares, _ := Ask[topicShare](ctx, s, s.Masters, Request(codec.ReqGetTopicConfig, h))
 	up := map[string]Broker{}
 	for _, r := range shares {
-		up[r.Broker.Name] = r.Broker
+		if r.Value.MappingDetail != nil { // else it runs without its store
+			up[r.Broker.Name] = r.Broker
+		}
 	}
 	hasBegun := func(it body.LogicQueueMappingItem) bool {
 		at, err := s.storedOffset(ctx, up[it.BrokerName], group, topic, it.QueueID)

@@ -1,6 +1,7 @@
 package static
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -81,14 +82,14 @@ func (svc *Service) hasLost(q *statictopic.Queue, n int, orSilent bool) bool {
 }
 
 // startAfterLoss has the groups without a later offset begin the segment i at its first message. Those that are not known
-// to read the topic get no offset, since it would show as lag. The loss of another queue may have left them awaited since 1.
+// to read the topic get no offset, since it would show as lag. The loss of another queue may have made them owed.
 func (svc *Service) startAfterLoss(q *statictopic.Queue, i int) error {
 	var others []string
 	for _, g := range svc.o.Groups.All() {
 		s := stale.Subscriber{Group: g.Name, Topic: q.Topic}
 		if insight.IsOwnGroup(g.Name) {
 			continue
-		} else if svc.o.Stale.AwaitedSince(s) <= 1 && len(svc.o.Offsets.Offsets(g.Name, q.Topic)) == 0 {
+		} else if svc.o.Stale.AwaitedSince(s) <= stale.Always && len(svc.o.Offsets.Offsets(g.Name, q.Topic)) == 0 {
 			others = append(others, g.Name)
 		} else if err := svc.startUnlessBegun(q, i, g.Name); err != nil {
 			return err
@@ -131,7 +132,7 @@ func (svc *Service) CarryLosses(next *body.TopicQueueMappingDetail) {
 			}
 		}
 		asked[items[n-2].BrokerName] = true
-		_ = svc.inherit(next.Topic, items[n-2].BrokerName) // Trim repeats it
+		_, _ = svc.inherit(next.Topic, items[n-2].BrokerName) // a group's first pop and Trim repeat it
 	}
 }
 
@@ -168,11 +169,26 @@ func (svc *Service) OwedGroups(topic string) (groups []string) {
 
 // isOwed reports whether a group is one of the OwedGroups.
 func (svc *Service) isOwed(group, topic string) bool {
-	return svc.o.Stale.AwaitedSince(stale.Subscriber{Group: group, Topic: topic}) == 1
+	return svc.o.Stale.AwaitedSince(stale.Subscriber{Group: group, Topic: topic}) == stale.Always
 }
 
-// inherit takes over the OwedGroups of a queue's former broker.
-func (svc *Service) inherit(topic, broker string) error {
+// isOwedBefore reports whether a group is one of the OwedGroups of another broker that has one of a queue's first n segments.
+func (svc *Service) isOwedBefore(q *statictopic.Queue, n int, group string) (bool, error) {
+	var failure error
+	for _, s := range q.Segments[:n] {
+		if svc.IsLocal(s) {
+			continue
+		}
+		owed, err := svc.inherit(q.Topic, s.BrokerName)
+		if failure = cmp.Or(failure, err); slices.Contains(owed, group) {
+			return true, nil
+		}
+	}
+	return false, failure
+}
+
+// inherit takes over the OwedGroups of a queue's former broker, and returns them.
+func (svc *Service) inherit(topic, broker string) ([]string, error) {
 	req := protocol.NewRequest(codec.ReqQueryTopicConsumeByWho, &codec.TopicRequestHeader{Topic: topic})
 	req.Set(insight.Owed, "true")
 	answer, err := svc.request(topic, broker, req)
@@ -181,7 +197,7 @@ func (svc *Service) inherit(topic, broker string) error {
 		err = body.Decode(answer.Body, &theirs)
 	}
 	svc.owe(topic, theirs.Owed)
-	return err
+	return theirs.Owed, err
 }
 
 // owe adds to the OwedGroups.
@@ -193,7 +209,7 @@ func (svc *Service) owe(topic string, groups []string) {
 		}
 	}
 	if len(list) > 0 {
-		svc.o.Stale.Await(1, list)
+		svc.o.Stale.OweAll(list)
 		svc.o.Stale.Save()
 	}
 }

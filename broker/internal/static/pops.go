@@ -96,17 +96,21 @@ func (svc *Service) isOpen(topic string, items []body.LogicQueueMappingItem, i i
 // it waits, which it has done since a time in ms.
 func (svc *Service) mayPop(topic string, items []body.LogicQueueMappingItem, i int, p Popper, since int64) bool {
 	q := queueOf(topic, items[:i+1])
-	_, behind, err := svc.unfinished(q, i, p.Group, !p.FromMax)
-	if i < len(items)-1 { // a former leader's list may name a broker that has been retired
+	all, owedErr := !p.FromMax, error(nil)
+	if !all {
+		all, owedErr = svc.isOwedBefore(q, i, p.Group)
+	}
+	_, behind, err := svc.unfinished(q, i, p.Group, all)
+	if err = cmp.Or(err, owedErr); i < len(items)-1 { // a former leader's list may name a broker that has been retired
 		err = nil
 	} else if err != nil { // the group may have begun before the move
-		since = 1
+		since = stale.Always
 	}
 	_, known := svc.o.Offsets.Query(p.Group, topic, q.Last().QueueID)
 	s := stale.Subscriber{Group: p.Group, Topic: topic}
 	if !known && svc.o.Stale.AwaitedSince(s) == 0 && !svc.o.Self.IsSlave() {
-		if since > 1 && svc.hasLost(q, i, i == len(items)-1) {
-			since = 1
+		if since > stale.Always && svc.hasLost(q, i, i == len(items)-1) {
+			since = stale.Always
 		}
 		svc.o.Stale.Await(min(since, cmp.Or(svc.o.Stale.AwaitedSince(stale.Everyone), since)), []stale.Subscriber{s})
 		svc.o.Stale.Save()

@@ -7,6 +7,7 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/wording"
 	"skylark/store"
 )
 
@@ -55,7 +56,20 @@ func (s segment) end() (codec.QueueOffset, error) {
 	if s.local {
 		return s.svc.o.Store.MaxOffset(s.topic, s.QueueID), nil
 	}
-	return s.queryOffset(codec.ReqGetMaxOffset, s.header())
+	end, err := s.queryOffset(codec.ReqGetMaxOffset, s.header())
+	if err == nil && end <= 0 {
+		err = s.checkKept()
+	}
+	return end, err
+}
+
+// checkKept must confirm every answer of another broker that it has nothing, because a broker without its store says the same.
+func (s segment) checkKept() error {
+	theirs, err := s.svc.mappingOf(s.topic, s.BrokerName)
+	if err == nil && theirs == nil {
+		return wording.Errorf("%s has lost its part of the static topic %s", s.BrokerName, s.topic)
+	}
+	return err
 }
 
 // bounds returns the offsets of its first message and behind its last.
@@ -96,7 +110,9 @@ func (s segment) progress(group string, orStart bool) (at codec.QueueOffset, fou
 	at, err = s.queryOffset(codec.ReqQueryConsumerOffset, &codec.QueryConsumerOffsetRequestHeader{TopicHeader: physical,
 		ConsumerGroup: group, Topic: s.topic, QueueID: s.QueueID, SetZeroIfNotFound: &orStart})
 	if client.IsResponse(err, codec.RespQueryNotFound) {
-		return 0, false, nil
+		return 0, false, s.checkKept()
+	} else if err == nil && at <= 0 {
+		err = s.checkKept()
 	}
 	return at, err == nil, err
 }

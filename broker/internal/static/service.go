@@ -181,5 +181,9 @@ func (svc *Service) Pull(s *statictopic.Segment, h *codec.PullMessageHeader) (*c
 	if err != nil {
 		return nil, err
 	}
-	return client.ParsePull(answer)
+	got, err := client.ParsePull(answer)
+	if err == nil && got.MaxOffset <= 0 {
+		err = segment{Segment: s, svc: svc, topic: string(h.Topic)}.checkKept()
+	}
+	return got, err
 }

@@ -142,7 +142,7 @@ func (svc *Service) Trim(q *statictopic.Queue) error {
 		err = svc.giveUpAsLeader(q, i)
 	}
 	if err == nil {
-		err = svc.inherit(q.Topic, old.BrokerName)
+		_, err = svc.inherit(q.Topic, old.BrokerName)
 	}
 	if err != nil {
 		return err

@@ -108,6 +108,34 @@ func TestWaitingOrderedPopsGoOnWhenAStaticPartIsGivenUp(t *testing.T) {
 	})
 }
 
+// A broker whose volume is not mounted gets ordinary topics from a routine updateTopic -c, or from a send.
+func TestEmptyBrokerWithAnOrdinaryTopicGivesUpNothing(t *testing.T) {
+	afterAMove(t, func(f *fleet, c *StaticCluster) {
+		c.A.HangUpAndStop()
+		s := f.setup
+		s.FS = vfs.NewMem()
+		empty := Start(f.T, s)
+		empty.CreateGroup("g", nil)
+		empty.CreateTopic("T", 4, 6)
+		Elapse(2 * time.Second)
+		for _, req := range []*codec.Command{LitePull(1, 1),
+			Request(codec.ReqQueryConsumerOffset,
+				&codec.QueryConsumerOffsetRequestHeader{ConsumerGroup: "g", Topic: "T", QueueID: 1}, nil),
+			Request(codec.ReqGetMinOffset, &codec.TopicQueueRequestHeader{Topic: "T", QueueID: 1}, nil)} {
+			require.Contains(f, c.B.Dial().Do(req).Remark, "broker-a has lost its part of the static topic T", req.Code)
+		}
+		require.Empty(f, ackAll(c.B, true))
+		f.a = c.B
+		require.Equal(f, []string{"former-broker-down: queue 1 of T has older messages on broker-a"}, f.findings())
+		Elapse(11 * time.Minute)
+		empty.HangUpAndStop()
+		Start(f.T, f.setup)
+		Elapse(2 * time.Second)
+		c.B.Peer = c.B.Dial() // the diagnosed member has expired
+		require.Equal(f, []string{"b", "c", "d"}, resume(f.T, c.B))
+	})
+}
+
 func TestLossOfAStaticPartSkipsNothingInAMiddleSegment(t *testing.T) {
 	for name, read := range readTwoSegments {
 		for _, seen := range []bool{true, false} {
@@ -172,6 +200,25 @@ func TestMoveAfterALossSkipsNothing(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestMoveAfterALossSkipsNothingWhileTheFormerLeaderIsDown(t *testing.T) {
+	afterALoss(t, func(f *fleet, c *StaticCluster) {
+		f.standIn()
+		Elapse(5 * time.Minute)
+		last := f.startThird()
+		last.CreateGroup("g", nil)
+		c.ForgetFirstSegment()
+		c.BeginMove(c.B, last)
+		c.Place(last, 200)
+		last.Stale.StopAwaiting(func(stale.Subscriber) bool { return true }) // as if B had not answered at the move
+		c.Send(last, "g")
+		c.Send(last, "h")
+		Elapse(time.Minute)
+		require.Empty(f, ackAll(last, true))
+		require.Equal(f, []string{"e", "f"}, ackAll(c.B, true))
+		require.Equal(f, []string{"g", "h"}, ackAll(last, true))
+	})
 }
 
 func TestDiagnosisNamesTheFormerBrokerOfAStaticQueue(t *testing.T) {

@@ -360,6 +360,7 @@ export default {
   "topic {} does not exist on broker {}: {}": 'Broker {1} 上没有主题 {0}：{2}',
   "group {} cannot pop: with a slash in its name it can have no topics for retries and dead letters": '消费组 {} 不能使用 POP：名称含斜杠，无法创建重试和死信主题',
   "topicFilterType is {}, not {} or {}": 'topicFilterType 为 {}，应为 {} 或 {}',
+  "{} has lost its part of the static topic {}": '{} 已丢失静态主题 {} 中属于它的部分',
   "{}, which has a part of the static topic {}, has no master": '{} 持有静态主题 {} 的一部分，但没有主节点',
   "{} does not have queue {} of the static topic {} yet": "{0} 尚未获得静态主题 {2} 的队列 {1}",
   "the reset has not reached {}, which has later messages of the static topic {}: {}":
