@@ -83,6 +83,7 @@ func (svc *Service) ConsumerOffset(q *statictopic.Queue, h codec.QueryConsumerOf
 		case err != nil:
 			return 0, err
 		case found && at > s.Physical(0):
+			svc.realign(q, h.ConsumerGroup) // a crash of an earlier segment's broker may have left lag there
 			return s.logicalProgress(at)
 		case found:
 			at, behind, err := svc.unfinished(q, i, h.ConsumerGroup, false)

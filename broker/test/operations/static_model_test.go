@@ -13,6 +13,7 @@ import (
 
 	. "skylark/broker/internal/brokertest"
 	"skylark/codec"
+	"skylark/internal/vfs"
 )
 
 const staticInvisible = 20 * time.Second
@@ -37,6 +38,7 @@ type staticModel struct {
 	sent    []*logical
 	held    [2][]Popped       // by broker
 	next    codec.QueueOffset // of the pull consumer, or -1 if none runs
+	resetTo *int              // the message of the last reset
 	story   []string
 }
 
@@ -63,7 +65,7 @@ func (m *staticModel) run() {
 	m.c.A.Commit("g", "T", 1, 0)
 	Elapse(11 * time.Second) // until it is saved
 	names := strings.Fields("send send move pop pop ack")
-	for rare := strings.Fields("pull pull pull ack reset reset scope restart kill pause expire"); len(names) < 11; {
+	for rare := strings.Fields("pull pull pull ack reset reset scope restart kill unmount pause expire"); len(names) < 11; {
 		names = append(names, rare[m.rnd.IntN(len(rare))])
 	}
 	for range 30 {
@@ -129,11 +131,11 @@ func (m *staticModel) step(name string) {
 			*b = (*b).Restart()
 		} else {
 			*b = (*b).Kill()
-			for _, msg := range m.sent {
-				msg.repeats = msg.repeats || msg.pulled
-			}
+			m.forgetPulls()
 		}
 		Elapse(2 * time.Second) // until the other has its new address
+	case "unmount":
+		m.runFormerWithoutStore()
 	case "pause":
 		Elapse(time.Duration(m.rnd.IntN(6000)) * time.Millisecond)
 	case "expire":
@@ -142,9 +144,36 @@ func (m *staticModel) step(name string) {
 	Elapse(10 * time.Millisecond)
 }
 
+// forgetPulls allows for the commits that a kill takes. With them it can take the note that the pull consumer has followed the
+// last reset, which then leads it back again.
+func (m *staticModel) forgetPulls() {
+	passed := false
+	for i, msg := range slices.Backward(m.sent) {
+		passed = passed || msg.pulled
+		msg.repeats = msg.repeats || msg.pulled || passed && m.resetTo != nil && i >= *m.resetTo
+	}
+}
+
+// runFormerWithoutStore has an empty broker with an ordinary topic take the former broker's place, until after a trim.
+func (m *staticModel) runFormerWithoutStore() {
+	b := []**Instance{&m.c.B, &m.c.A}[m.moves%2]
+	(*b).HangUpAndStop()
+	own := (*b).Setup
+	blank := own
+	blank.FS = vfs.NewMem()
+	empty := Start(m.T, blank)
+	empty.CreateTopic("T", 4, 6)
+	empty.CreateGroup("g", nil)
+	Elapse(5*time.Minute + time.Second)
+	empty.HangUpAndStop()
+	*b = Start(m.T, own)
+	Elapse(2 * time.Second)
+}
+
 // reset goes to the time of a message, at one broker after the other. Open messages of unordered pops still return.
 func (m *staticModel) reset(to, first int) {
 	m.tell(to)
+	m.resetTo = &to
 	millis := time.Now().UnixMilli()
 	for i, msg := range m.sent {
 		msg.repeats = msg.retried && (msg.repeats || !msg.done)
@@ -176,7 +205,7 @@ func (m *staticModel) arrived(name string, before []string, inOrder bool) *logic
 }
 
 // pull consumes and commits up to most messages, and returns their number. The acks beyond the group's offset are unknown to
-// a pull consumer.
+// a pull consumer, and so are the pops there that are still open.
 func (m *staticModel) pull(most int) (count int) {
 	leader := m.broker(m.moves)
 	if m.next < 0 {
@@ -187,7 +216,7 @@ func (m *staticModel) pull(most int) (count int) {
 		m.tell("from ", at)
 		open := false
 		for _, msg := range m.sent {
-			msg.repeats = msg.repeats || open && msg.done
+			msg.repeats = msg.repeats || open && (msg.done || msg.retried)
 			open = open || !msg.retried && (!msg.done || msg.repeats)
 		}
 	}
@@ -250,6 +279,7 @@ func (m *staticModel) drain() {
 	pulls := m.rnd.IntN(2) == 0
 	if m.held = [2][]Popped{}; pulls {
 		m.pull(1000)
+		m.broker(m.moves).Commit("g", "T", 1, m.next) // as clients do every few seconds
 	}
 	for (!pulls || !m.ordered) && m.pop(0, 32)+m.pop(1, 32)+m.pop(0, 32) > 0 {
 		for len(m.held[0])+len(m.held[1]) > 0 {
