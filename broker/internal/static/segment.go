@@ -63,7 +63,7 @@ func (s segment) end() (codec.QueueOffset, error) {
 	return end, err
 }
 
-// checkKept must confirm every answer of another broker that it has nothing, because a broker without its store says the same.
+// checkKept must confirm each answer of another broker that it has nothing. A broker without its store says the same.
 func (s segment) checkKept() error {
 	theirs, err := s.svc.mappingOf(s.topic, s.BrokerName)
 	if err == nil && theirs == nil {

@@ -144,8 +144,8 @@ func (m *staticModel) step(name string) {
 	Elapse(10 * time.Millisecond)
 }
 
-// forgetPulls allows for the commits that a kill takes. With them it can take the note that the pull consumer has followed the
-// last reset, which then leads it back again.
+// forgetPulls allows for the commits that a kill takes. With them it can take the note that the pull consumer has followed
+// the last reset, which then leads it back again.
 func (m *staticModel) forgetPulls() {
 	passed := false
 	for i, msg := range slices.Backward(m.sent) {
