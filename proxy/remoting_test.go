@@ -63,6 +63,33 @@ func TestRemotingRequestsReachTheNamedBroker(t *testing.T) {
 	require.ErrorContains(t, c.DeleteTopic(t.Context(), c.addr, "T"), "REQUEST_CODE_NOT_SUPPORTED")
 }
 
+func TestRemotingSendsOfEachKindReachOnlyTheirTopics(t *testing.T) {
+	t.Parallel()
+	s := newSystem(t, "enableLmq=true enableMultiDispatch=true")
+	const priority, lite = codec.PropPriority + "\x010\x02", codec.PropLiteTopic + "\x01chat\x02"
+	kinds := map[string]string{
+		"NORMAL":      "",
+		"LITE":        lite,
+		"PRIORITY":    priority,
+		"FIFO":        priority + codec.PropShardingKey + "\x01k\x02",
+		"DELAY":       "DELAY\x011\x02" + codec.PropShardingKey + "\x01k\x02" + priority,
+		"TRANSACTION": "TRAN_MSG\x01true\x02PGROUP\x01P\x02",
+	}
+	for kind := range kinds {
+		s.addTopic("a", kind, kind)
+	}
+	c := s.dial(s.addProxy("").RemotingAddr(), client.Options{})
+	for topic := range kinds {
+		for kind, properties := range kinds {
+			if _, err := c.send("a", topic, properties); kind == topic {
+				require.NoError(t, err)
+			} else {
+				require.ErrorContains(t, err, "type "+topic+", and this one is "+kind)
+			}
+		}
+	}
+}
+
 func TestGroupsSpanProxiesAndFollowANewMaster(t *testing.T) {
 	t.Parallel()
 	s := newSystem(t, "")

@@ -11,6 +11,7 @@ import (
 
 	"skylark/codec"
 	"skylark/config"
+	"skylark/internal/shared/backend"
 )
 
 // incoming is a Message of a send. Its slices point into the request.
@@ -92,19 +93,7 @@ func (m *incoming) decodeSystemProperties(r fieldReader) {
 
 // messageType derives the type from a message's properties, as Java does.
 func messageType(transactional, delayed, grouped, prioritized, lite bool) v2.MessageType {
-	switch {
-	case transactional:
-		return v2.MessageType_TRANSACTION
-	case delayed:
-		return v2.MessageType_DELAY
-	case grouped:
-		return v2.MessageType_FIFO
-	case prioritized:
-		return v2.MessageType_PRIORITY
-	case lite:
-		return v2.MessageType_LITE
-	}
-	return v2.MessageType_NORMAL
+	return v2.MessageType(backend.KindOf(transactional, delayed, grouped, prioritized, lite))
 }
 
 // isPlainText reports whether b is UTF-8 without control characters, two of which separate the properties of a record.

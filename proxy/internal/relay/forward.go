@@ -9,6 +9,7 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/shared/access"
+	"skylark/internal/shared/backend"
 	"skylark/internal/shared/resperr"
 )
 
@@ -157,22 +158,22 @@ func (s *session) unreachable(r *request, broker string, err error) error {
 }
 
 func messageType(properties []byte) string {
-	kind := "NORMAL"
+	var transactional, delayed, grouped, prioritized, lite bool
 	for name, value := range codec.EachProperty(properties) {
 		switch string(name) {
 		case codec.PropTransactionPrepared:
-			if strings.EqualFold(string(value), "true") {
-				return "TRANSACTION"
-			}
+			transactional = transactional || strings.EqualFold(string(value), "true")
 		case codec.PropDelayTimeLevel, codec.PropTimerDeliverMs, codec.PropTimerDelaySec, codec.PropTimerDelayMs:
-			kind = "DELAY"
+			delayed = true
 		case codec.PropShardingKey:
-			if kind == "NORMAL" {
-				kind = "FIFO"
-			}
+			grouped = true
+		case codec.PropPriority:
+			prioritized = true
+		case codec.PropLiteTopic:
+			lite = true
 		}
 	}
-	return kind
+	return backend.KindOf(transactional, delayed, grouped, prioritized, lite).String()
 }
 
 // route asks the name servers each time: clients cache routes themselves, and the request may name a zone.
