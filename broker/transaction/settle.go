@@ -20,7 +20,7 @@ var (
 	// ErrTooLate: the immunity time is over, the producer will be asked.
 	ErrTooLate = errors.New("the transaction is older than its CHECK_IMMUNITY_TIME_IN_SECONDS, the producer will be asked")
 	// ErrSettled: there is nothing to end.
-	ErrSettled = errors.New("the transaction is not open: it was ended otherwise, or given up")
+	ErrSettled = errors.New("the transaction is not open: it has already ended, or was given up")
 	// ErrLoading: the tables are not ready.
 	ErrLoading = errors.New("the transactions are still being read")
 

@@ -344,3 +344,18 @@ func TestGRPCClientsAnswerTools(t *testing.T) {
 	require.NoError(t, grpcclient.Check(c.API.NotifyClientTermination(c.Ctx, &v2.NotifyClientTerminationRequest{})))
 	require.Error(t, ErrorOf(b.Clients.ConsumerIDs("G")))
 }
+
+func TestGRPCEndOfATransactionThatIsNotOpenNamesTheCause(t *testing.T) {
+	c := StartGRPC(t, "").SDK(InGroupG)
+	id := c.Send("half", asHalf).TransactionId
+	require.NoError(t, grpcclient.Check(c.API.EndTransaction(c.Ctx, &v2.EndTransactionRequest{Topic: c.Topic,
+		TransactionId: id, Resolution: v2.TransactionResolution_ROLLBACK})))
+	RequireStatus(t, c.Commit(id), v2.Code_INVALID_TRANSACTION_ID, "not open")
+
+	parts := strings.SplitN(c.Send("another", asHalf).TransactionId, "-", 3) // queue offset, log offset, broker
+	RequireStatus(t, c.Commit("7-"+parts[1]+"-"+parts[2]), v2.Code_INVALID_TRANSACTION_ID, "offset wrong")
+	RequireStatus(t, c.Commit(parts[0]+"-1-"+parts[2]), v2.Code_INVALID_TRANSACTION_ID, "Find prepared")
+	RequireStatus(t, grpcclient.Check(c.API.EndTransaction(c.Ctx, &v2.EndTransactionRequest{Topic: &v2.Resource{Name: "U"},
+		TransactionId: strings.Join(parts, "-"), Resolution: v2.TransactionResolution_COMMIT})),
+		v2.Code_INVALID_TRANSACTION_ID, "group wrong")
+}
