@@ -54,10 +54,17 @@ func (s *Session) pull(ctx context.Context, q Queue, visit func(*codec.Record) e
 	if err != nil {
 		return 0, errorf("%v: %w", q.At, err)
 	}
+	if pulled.NextBeginOffset == q.MinOffset && q.MinOffset < pulled.MaxOffset { // as while a record awaits its repair
+		return 0, unreadable(q)
+	}
 	if pulled.NextBeginOffset <= q.MinOffset {
 		pulled.NextBeginOffset = q.MaxOffset
 	}
 	return pulled.NextBeginOffset, eachRecord(q.At, pulled.Body, visit)
+}
+
+func unreadable(q Queue) error {
+	return errorf("%v cannot read offset %d of %s", q.At, q.MinOffset, q.Topic)
 }
 
 // Span is a range of store times in milliseconds, both ends included.

@@ -63,7 +63,7 @@ func (s *scanner) scan(ctx context.Context, q Queue, limit int) (found []*Messag
 	records, got, err := s.slice(ctx, q, &insight.SearchHeader{Topic: q.Topic, Queue: q.ID, From: q.MinOffset, To: q.MaxOffset,
 		Limit: int32(limit), Where: s.Where, Contains: s.Contains, Key: s.key})
 	if err == nil && got.Next <= q.MinOffset {
-		err = errorf("%v cannot read offset %d of %s", q.At, q.MinOffset, q.Topic)
+		err = unreadable(q)
 	}
 	if err != nil {
 		return nil, got, err

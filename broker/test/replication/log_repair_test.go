@@ -4,12 +4,14 @@ import (
 	"math"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
 	. "skylark/broker/internal/brokertest"
 	"skylark/broker/internal/cluster"
 	"skylark/codec"
+	"skylark/internal/ops"
 	"skylark/store"
 )
 
@@ -46,6 +48,26 @@ func TestRepairAfterRestart(t *testing.T) {
 		awaitBodies(p.Master, sent)
 		awaitBodies(p.Slave, sent)
 	}
+}
+
+// An export, a tail or a resend that took the wait for the end of the queue would leave out all later messages.
+func TestToolReportsThatARecordAwaitsItsRepair(t *testing.T) {
+	p := StartClassicPair(t, "", "")
+	sent := p.SendNumbered()
+	p.Slave.Stop()
+	p.Master.Stop()
+	p.Master.DamageLog(4096, 16)
+	b := Start(t, p.Master.Setup)
+	c := ops.NewClient(nil, time.Minute)
+	defer c.Close()
+	q := ops.Queue{At: ops.Broker{Addr: b.Addr().String()}, Topic: "T", MaxOffset: codec.QueueOffset(len(sent))}
+	read := 0
+	err := ops.NewSession(ops.Target{Client: c}).Read(t.Context(), q, ops.Whole, func(*ops.Message) error {
+		read++
+		return nil
+	})
+	require.Equal(t, 3, read)
+	require.ErrorContains(t, err, "cannot read offset 3 of T")
 }
 
 func TestReadCommitLog(t *testing.T) {
