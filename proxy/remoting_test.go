@@ -81,7 +81,8 @@ func TestRemotingSendsOfEachKindReachOnlyTheirTopics(t *testing.T) {
 	c := s.dial(s.addProxy("").RemotingAddr(), client.Options{})
 	for topic := range kinds {
 		for kind, properties := range kinds {
-			if _, err := c.send("a", topic, properties); kind == topic {
+			asBefore := topic == "NORMAL" && (kind == "PRIORITY" || kind == "LITE")
+			if _, err := c.send("a", topic, properties); kind == topic || asBefore {
 				require.NoError(t, err)
 			} else {
 				require.ErrorContains(t, err, "type "+topic+", and this one is "+kind)

@@ -144,6 +144,8 @@ func typeError(h *codec.SendMessageHeader, want string) error {
 	got := messageType(properties.b)
 	if _, transferred := codec.LookupProperty(properties.b, codec.PropTransferFlag); got == want || transferred {
 		return nil
+	} else if want == "NORMAL" && (got == "PRIORITY" || got == "LITE") { // every release has accepted these
+		return nil
 	}
 	return resperr.Newf(codec.RespMessageIllegal, "the topic %s takes messages of type %s, and this one is %s",
 		h.Topic, want, got)
