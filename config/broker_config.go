@@ -314,8 +314,8 @@ type BrokerConfig struct {
 	PriorityOrderAsc bool `prop:"priorityOrderAsc" def:"true" is:"live"`
 	// PopFromRetryProbabilityForPriority: Replaces popFromRetryProbability for POP requests that consume by priority.
 	PopFromRetryProbabilityForPriority int `prop:"popFromRetryProbabilityForPriority" is:"..100 live" unit:"%"`
-	// UseSeparateRetryQueue: If true, each queue has its own POP retry queue, so that a retried message keeps its
-	// priority.
+	// UseSeparateRetryQueue: If true, each queue has its own POP retry queue, so that retried messages keep their
+	// priorities among each other.
 	UseSeparateRetryQueue bool `prop:"useSeparateRetryQueue" is:"live"`
 	// MaxLiteSubscriptionCount: Limits the number of subscriptions to lite topics, for all clients together.
 	MaxLiteSubscriptionCount int64 `prop:"maxLiteSubscriptionCount" def:"100000" is:"live" unit:"count"`

@@ -373,7 +373,7 @@ export default {
   'updateNameServerAddrPeriod': '查询 NameServer 地址的间隔',
   'useMessageFilterForNotification': '通知要等到有消息通过其过滤器',
   'usePIDColdCtrStrategy': '用 PID 控制调整冷读限额',
-  'useSeparateRetryQueue': '每个队列有单独的 POP 重试队列，使重试保持优先级',
+  'useSeparateRetryQueue': '每个队列有单独的 POP 重试队列，使重试消息之间保持优先级顺序',
   'useServerSideResetOffset': '在 Broker 端重置消费位点',
   'useTLS': '通过 TLS 连接 NameServer 和其他 Broker',
   'userMaxConnections': '每个用户的生产者和消费者到此 Broker 或 Proxy 的连接数；0 为不限',
