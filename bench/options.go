@@ -290,7 +290,9 @@ func (o *Options) validateKindOfConsumer() error {
 		return usage("pull-batch", "%d, but a pop gives %d messages at most", o.PullBatch, maxPopped)
 	case o.Kind == Pop && o.Invisible < time.Second:
 		return usage("invisible", "%v, give at least a second", o.Invisible)
-	case o.Kind == Pop && (o.Verify || o.Loop || o.Groups > 1 || o.SQL != ""):
+	case o.Kind == Pop && o.Verify:
+		return usage("verify", "a pop cannot verify; use consume or e2e")
+	case o.Kind == Pop && (o.Loop || o.Groups > 1 || o.SQL != ""):
 		return usage("group", "a pop has one group that takes each message once")
 	}
 	return nil

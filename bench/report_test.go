@@ -173,6 +173,7 @@ func TestFlagErrors(t *testing.T) {
 	f("--from", "consume", "-n", "a:1", "--from=last")
 	f("--loop", "consume", "-n", "a:1", "--loop")
 	f("--verify", "consume", "-n", "a:1", "--verify")
+	f("--verify:", "pop", "-n", "a:1", "--verify", "--ledger=x")
 	f("--loop", "consume", "-n", "a:1", "--verify", "--ledger=x", "--loop", "--count=1")
 	f("--pull-batch", "consume", "-n", "a:1", "--pull-batch=0")
 	f("--groups", "consume", "-n", "a:1", "--groups=0")
