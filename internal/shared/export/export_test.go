@@ -72,7 +72,7 @@ func TestDeltasAddUpAcrossAFailedBatch(t *testing.T) {
 	c.MetricsExporterType, c.MetricsGrpcExporterTarget = config.MetricsOTLPGRPC, "http://"+l.Addr().String()
 	c.MetricGrpcExporterIntervalInMills, c.MetricGrpcExporterTimeOutInMills = math.MaxInt64, 60_000
 	c.MetricsInDelta, c.MetricsGrpcExporterHeader = true, "Token:a:b"
-	p, err := Push(NewSource(c, server), slog.New(slog.DiscardHandler))
+	p, err := Push(NewSource(c, server), "host:1", slog.New(slog.DiscardHandler))
 	require.NoError(t, err)
 	defer p.Close()
 
@@ -103,10 +103,10 @@ func TestCollectorWithAPrivateAuthority(t *testing.T) {
 	set.Override("metricsGrpcExporterTarget", strings.Replace(l.Addr().String(), "127.0.0.1", "https://localhost", 1))
 	set.Override("metricGrpcExporterTimeOutInMills", "60000")
 	set.Override("metricsGrpcExporterTrustCertPath", ca.KeyPath)
-	_, err = Push(NewSource(set.Metrics()), slog.New(slog.DiscardHandler))
+	_, err = Push(NewSource(set.Metrics()), "host:1", slog.New(slog.DiscardHandler))
 	require.ErrorContains(t, err, "metricsGrpcExporterTrustCertPath")
 	set.Override("metricsGrpcExporterTrustCertPath", ca.CertPath)
-	p, err := Push(NewSource(set.Metrics(), &counting{value: 1}), slog.New(slog.DiscardHandler))
+	p, err := Push(NewSource(set.Metrics(), &counting{value: 1}), "host:1", slog.New(slog.DiscardHandler))
 	require.NoError(t, err)
 	p.Close()
 	require.Zero(t, p.source.failures.Load())
@@ -117,7 +117,7 @@ func TestLogAndPage(t *testing.T) {
 	c.MetricsExporterType, c.MetricsLabel, c.MetricsOtelCardinalityLimit = config.MetricsLog, "a.b: c ,broken,le:1", 2
 	source := NewSource(c, &counting{value: 1})
 	var log strings.Builder
-	p, err := Push(source, slog.New(slog.NewJSONHandler(&log, nil)))
+	p, err := Push(source, "host:1", slog.New(slog.NewJSONHandler(&log, nil)))
 	require.NoError(t, err)
 	p.Close()
 	require.Contains(t, log.String(), `"otlp":{"name":"sent_total"`)

@@ -26,9 +26,10 @@ type sentSeries struct {
 
 // encoder turns scrapes into OTLP requests.
 type encoder struct {
-	delta   bool
-	started uint64
-	sent    map[seriesID]sentSeries // only for deltas
+	instance string
+	delta    bool
+	started  uint64
+	sent     map[seriesID]sentSeries // only for deltas
 }
 
 // export sends a scrape in batches. The deltas of a batch that fails are part of the next export.
@@ -38,7 +39,8 @@ func (e *encoder) export(s *metrics.Scrape, now uint64, send func(*collectorpb.E
 	flush := func() error {
 		err := send(&collectorpb.ExportMetricsServiceRequest{ResourceMetrics: []*metricspb.ResourceMetrics{{
 			Resource: &resourcepb.Resource{Attributes: []*commonpb.KeyValue{
-				attribute(metrics.Label{Name: "service.name", Value: "skylark"})}},
+				attribute(metrics.Label{Name: "service.name", Value: "skylark"}),
+				attribute(metrics.Label{Name: "service.instance.id", Value: e.instance})}},
 			ScopeMetrics: []*metricspb.ScopeMetrics{{Scope: &commonpb.InstrumentationScope{Name: "skylark"}, Metrics: batch}},
 		}}})
 		if err == nil {

@@ -35,10 +35,12 @@ type Pusher struct {
 }
 
 // Push starts a Pusher. It returns nil if the settings ask for none, or name no collector.
-func Push(s *Source, log *slog.Logger) (*Pusher, error) {
+// instance must be unique to the process, because the replicas of a broker have the same labels.
+func Push(s *Source, instance string, log *slog.Logger) (*Pusher, error) {
 	c := s.settings
 	p := &Pusher{source: s, log: log.With("part", "metrics"), headers: metadata.MD{}, done: make(chan struct{}),
-		encoder: encoder{delta: c.MetricsInDelta, started: uint64(s.started.UnixNano()), sent: map[seriesID]sentSeries{}}}
+		encoder: encoder{instance: instance, delta: c.MetricsInDelta, started: uint64(s.started.UnixNano()),
+			sent: map[seriesID]sentSeries{}}}
 	interval := c.MetricLoggingExporterIntervalInMills
 	switch addr, secure, err := config.OTLPTarget(c.MetricsGrpcExporterTarget); {
 	case c.MetricsExporterType == config.MetricsOTLPGRPC && err == nil: // an error was reported when it was loaded

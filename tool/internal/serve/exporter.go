@@ -6,13 +6,16 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"os"
 	"strconv"
 	"strings"
 	"syscall"
 
 	"skylark/config"
+	"skylark/controller"
 	"skylark/internal/shared/export"
 	"skylark/internal/shared/httpserver"
+	"skylark/proxy"
 )
 
 // exporter does what metricsExporterType asks for. Each field may be nil.
@@ -52,10 +55,27 @@ func (e *exporter) start(set *config.Set, log *slog.Logger, servers []export.Ser
 		log.Info("Prometheus port open", "url", e.prometheus.URL()+"metrics")
 	}
 	var err error
-	if e.pusher, err = export.Push(e.source, log); err != nil {
+	if e.pusher, err = export.Push(e.source, instanceID(set, servers[0]), log); err != nil {
 		log.Error("metrics are not exported", "error", err)
 	}
 	return e.source
+}
+
+// instanceID names the process to an OTLP collector. It stays the same across restarts, so that the series do too.
+func instanceID(set *config.Set, server export.Server) string {
+	host, _ := os.Hostname() // without it, the address and the port remain
+	port := strconv.Itoa(set.Server().ListenPort)
+	switch server.(type) {
+	case *proxy.Proxy:
+		port = strconv.Itoa(set.Proxy().GrpcServerPort)
+	case *controller.Controller: // its port is in the list of peers
+		port = set.Controller().ControllerDLegerSelfId
+	}
+	bound := strings.Trim(set.Server().BindAddress, "[]")
+	if bound == "" || net.ParseIP(bound).IsUnspecified() {
+		return host + ":" + port
+	}
+	return host + "/" + net.JoinHostPort(bound, port)
 }
 
 // stop may be called more than once.
