@@ -1,4 +1,5 @@
 # Alert rules for Prometheus. SkylarkDown expects "skylark" in the name of the scrape job.
+# increase() misses what a server counted before its first scrape, so the rules also read the counters of a server that has just started.
 groups:
   - name: skylark
     rules:
@@ -51,7 +52,10 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.consumer_group }} is over 5 minutes behind in {{ $labels.topic }}."}
       - alert: SkylarkDeadLetters
-        expr: sum by (cluster, consumer_group) (increase(rocketmq_send_to_dlq_messages_total[15m])) > 0
+        expr: >-
+          sum by (cluster, consumer_group) (
+          rocketmq_send_to_dlq_messages_total > 0 and on (instance) time() - process_start_time_seconds < 900
+          or increase(rocketmq_send_to_dlq_messages_total[15m])) > 0
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.consumer_group }} has new dead letters."}
       - alert: SkylarkUnequalSubscriptions
@@ -74,7 +78,10 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "The log of {{ $labels.instance }} cannot shrink to commitLogMaxBytes. It is held by: {{ $labels.held_by }}."}
       - alert: SkylarkDamage
-        expr: increase(skylark_damaged_records_total[1h]) + increase(skylark_rebuilt_queue_entries_total[1h]) > 0
+        expr: >-
+          (skylark_damaged_records_total + skylark_rebuilt_queue_entries_total > 0
+          and on (instance) time() - process_start_time_seconds < 3600
+          or increase(skylark_damaged_records_total[1h]) + increase(skylark_rebuilt_queue_entries_total[1h])) > 0
         labels: {severity: critical}
         annotations: {summary: "{{ $labels.instance }} found damage in its store."}
       - alert: SkylarkArchiveFailing
@@ -83,11 +90,15 @@ groups:
         labels: {severity: critical}
         annotations: {summary: "The {{ $labels.archive }} storage of {{ $labels.instance }} fails, so its log cannot expire."}
       - alert: SkylarkArchiveDamage
-        expr: increase(skylark_archive_damaged_blocks_total[1h]) > 0
+        expr: >-
+          (skylark_archive_damaged_blocks_total > 0 and on (instance) time() - process_start_time_seconds < 3600
+          or increase(skylark_archive_damaged_blocks_total[1h])) > 0
         labels: {severity: critical}
         annotations: {summary: "{{ $labels.instance }} read a damaged {{ $labels.archive }} segment."}
       - alert: SkylarkWaitingMessagesLost
-        expr: increase(skylark_waiting_messages_lost_total[1h]) > 0
+        expr: >-
+          (skylark_waiting_messages_lost_total > 0 and on (instance) time() - process_start_time_seconds < 3600
+          or increase(skylark_waiting_messages_lost_total[1h])) > 0
         labels: {severity: critical}
         annotations: {summary: "{{ $labels.instance }} deleted messages before their delivery."}
       - alert: SkylarkSlowSends
@@ -116,7 +127,9 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "Timed messages on {{ $labels.node_id }} are over a minute late."}
       - alert: SkylarkMemoryBudget
-        expr: increase(skylark_buffer_evictions_total[15m]) > 0
+        expr: >-
+          (skylark_buffer_evictions_total > 0 and on (instance) time() - process_start_time_seconds < 900
+          or increase(skylark_buffer_evictions_total[15m])) > 0
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.instance }} closes connections to stay within connectionBufferMaxBytes."}
       - alert: SkylarkDenials

@@ -122,3 +122,9 @@ scrape_configs: [{job_name: skylark, static_configs: [{targets: ["%s"]}]}]
 	require.NoError(t, slave.Stop())
 	returnsData(`ALERTS{alertname="SkylarkDown"}`)
 }
+
+// A broker finds most damage while it starts, and increase() does not see the first value of a series.
+func TestAlertsSeeWhatPrecedesTheFirstScrape(t *testing.T) {
+	s := newSite(t)
+	s.output("promtool", "test", "rules", s.checkout("test/deploy/testdata/alerts_test.yml"))
+}
