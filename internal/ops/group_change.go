@@ -184,7 +184,7 @@ func (s *Session) planRetryDeletion(ctx context.Context, p *Plan, name string) e
 		if err != nil {
 			return err
 		}
-		s.planDeletion(p, topic, present(configs))
+		s.planDeletion(ctx, p, topic, present(configs))
 	}
 	return nil
 }

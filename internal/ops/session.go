@@ -44,6 +44,8 @@ func NewClient(dialer client.Dialer, timeout time.Duration) *client.Client {
 type Target struct {
 	Client      *client.Client
 	NameServers []string
+	// InNameServer says that NameServers is only the name server that runs the session, and not a list from the user.
+	InNameServer bool
 	// Direct is the address of the one broker to use without asking a name server.
 	Direct string
 	// Cluster and Broker, if set, select among the known brokers. Broker is a name or an address.

@@ -242,7 +242,7 @@ func (s *Session) DeleteTopic(ctx context.Context, a *TopicArgs) (*Plan, error) 
 		return nil, Invalidf("topic %q belongs to the broker", a.Topic)
 	}
 	p := &Plan{Destructive: true}
-	s.planDeletion(p, a.Topic, configs)
+	s.planDeletion(ctx, p, a.Topic, configs)
 	return p, s.requireComplete()
 }
 
@@ -255,15 +255,42 @@ func (s *Session) hasLeftoverRoute(ctx context.Context, name string) bool {
 	isSelected := func(d *body.BrokerData) bool {
 		return d != nil && slices.ContainsFunc(masters, func(b Broker) bool { return b.Addr == d.MasterAddr() })
 	}
-	return slices.ContainsFunc(s.NameServers, func(addr string) bool {
+	return slices.ContainsFunc(s.nameServersOf(ctx, masters), func(addr string) bool {
 		route, err := client.NewNameServers(s.Client, []string{addr}).Route(ctx, name)
 		return err == nil && slices.ContainsFunc(route.BrokerDatas, isSelected)
 	})
 }
 
+// nameServersOf returns the name servers that may have routes to the brokers. Name servers do not know each other, so
+// a session inside one learns the rest from the brokers' settings.
+func (s *Session) nameServersOf(ctx context.Context, brokers []Broker) []string {
+	if !s.InNameServer {
+		return s.NameServers
+	}
+	lists := make([][]string, len(brokers))
+	parallel(len(brokers), func(i int) {
+		settings, _ := s.BrokerSettings(ctx, brokers[i]) // the user may lack that right
+		lists[i], _ = client.SplitAddrs(settings["namesrvAddr"])
+	})
+	all := slices.Clone(s.NameServers)
+	for i, list := range lists {
+		if len(list) == 0 {
+			s.warnf("the name servers of %s are unknown, so others than this one may keep its routes", brokers[i].Name)
+		}
+		for _, addr := range list {
+			if len(list) > 1 && !slices.Contains(all, addr) { // a single one is this one, perhaps under another name
+				all = append(all, addr)
+			}
+		}
+	}
+	return all
+}
+
 // planDeletion removes the route only after the brokers have agreed, because name servers check no rights.
-func (s *Session) planDeletion(p *Plan, name string, holders []Answer[*body.TopicConfig]) {
+func (s *Session) planDeletion(ctx context.Context, p *Plan, name string, holders []Answer[*body.TopicConfig]) {
+	var brokers []Broker
 	for _, r := range holders {
+		brokers = append(brokers, r.Broker)
 		req := Request(codec.ReqDeleteTopicInBroker, &codec.TopicRequestHeader{Topic: name})
 		p.addRequest(s, r.Broker, s.textf("delete topic %s and its messages", name), req).needsEarlier = true
 	}
@@ -274,7 +301,7 @@ func (s *Session) planDeletion(p *Plan, name string, holders []Answer[*body.Topi
 		s.warnf("the route of %s is left to the name servers, since other brokers may have the topic", name)
 		return
 	}
-	for _, addr := range s.NameServers {
+	for _, addr := range s.nameServersOf(ctx, brokers) {
 		server := s.textf("name server %s", addr)
 		step := p.add(server, s.textf("delete the route of %s", name), func(ctx context.Context) (string, error) {
 			h := &codec.DeleteTopicInNamesrvRequestHeader{Topic: name, ClusterName: s.Cluster}

@@ -26,6 +26,8 @@ type Options struct {
 	// NameServers returns the current list. While that is empty, the console shows the broker at Direct.
 	NameServers func() []string
 	Direct      string
+	// InNameServer is that of ops.Target.
+	InNameServer bool
 	// Name and Cluster are those of a context. Cluster, unless empty, is shown where a request names none.
 	Name, Cluster string
 	// Dialer reaches the servers; nil means plain TCP.
@@ -66,7 +68,7 @@ func New(o Options) *Console {
 func (c *Console) newClient() *client.Client { return ops.NewClient(c.o.Dialer, c.o.Timeout) }
 
 func (c *Console) target(via *client.Client, user client.Credentials) ops.Target {
-	t := ops.Target{Client: via, NameServers: c.o.NameServers(), User: user, Translated: true}
+	t := ops.Target{Client: via, NameServers: c.o.NameServers(), InNameServer: c.o.InNameServer, User: user, Translated: true}
 	if len(t.NameServers) == 0 {
 		t.Direct = c.o.Direct
 	}

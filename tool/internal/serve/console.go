@@ -28,6 +28,7 @@ import (
 	"skylark/internal/shared/httpserver"
 	"skylark/internal/shared/servertls"
 	"skylark/internal/vfs"
+	"skylark/namesrv"
 	"skylark/tool/internal/cli"
 	"skylark/tool/internal/console"
 )
@@ -139,6 +140,7 @@ func embeddedConsole(set *config.Set, nameServers func() []string, first export.
 	if b, ok := first.(*broker.Broker); ok {
 		o.Direct = b.AdvertisedAddr()
 	}
+	_, o.InNameServer = first.(*namesrv.NameServer)
 	// Loaded on first use, since most servers never show the console.
 	load := sync.OnceValues(func() (*servertls.TLS, error) { return servertls.Load(set, vfs.OS, log) })
 	o.Dialer = client.DialerFunc(func(ctx context.Context, network, addr string) (net.Conn, error) {

@@ -87,6 +87,7 @@ export default {
   "topic {} will not work as {} until {} runs with {}": '{2} 以 {3} 运行之前，主题 {0} 的 {1} 不起作用',
   "delete topic {} and its messages": '删除主题 {} 及其消息',
   "the route of {} is left to the name servers, since other brokers may have the topic": '其他 Broker 可能还有 {}，因此保留其在 NameServer 上的路由',
+  "the name servers of {} are unknown, so others than this one may keep its routes": '无法得知 {} 使用的 NameServer，其他 NameServer 可能仍保留它的路由',
   "delete the route of {}": '删除 {} 的路由',
   "name server {} may still have the route of {}: {}": 'NameServer {} 可能仍有 {} 的路由：{}',
   "the master stored the message, but too few slaves are connected and in sync: {}": '主节点已存储该消息，但已连接且保持同步的从节点不足：{}',
