@@ -140,6 +140,9 @@ func TestReadsStopAtASegmentThatIsDamagedOnEveryReplica(t *testing.T) {
 		settings.skip.Store(true)
 		master.requireValues("T", values[1:])
 		late.requireValues("T", values[1:])
+		settings.skip.Store(false) // the intact records are still in the cache
+		master.requireStop(values)
+		late.requireStop(values)
 	})
 }
 

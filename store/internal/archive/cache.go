@@ -43,9 +43,11 @@ type part struct {
 	err     error
 
 	whole bool // an index that comes with all records of its segment
-	size  int64
-	used  time.Time   // guarded by cache.mu
-	spent atomic.Bool // it was read to its end
+	// mayLack means that it was requested while reads could skip lost records.
+	mayLack bool
+	size    int64
+	used    time.Time   // guarded by cache.mu
+	spent   atomic.Bool // it was read to its end
 }
 
 func (p *part) loaded() bool {
@@ -112,6 +114,10 @@ func (a *Archive) request(key partKey, ref blockRef, u urgency) *part {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	p := c.parts[key]
+	if p != nil && p.mayLack && p.loaded() && a.stopsAtLoss() {
+		c.drop(key)
+		p = nil
+	}
 	if p == nil {
 		size := max(ref.data.Len(), minPartBytes)
 		// A request costs the server as much as several blocks, so a consumer gets whole segments while there is room.
@@ -123,7 +129,7 @@ func (a *Archive) request(key partKey, ref blockRef, u urgency) *part {
 		if a.ctx.Err() != nil || !c.makeRoom(size, cacheBytes/2, true) && (u == ahead || !c.makeRoom(size, cacheBytes, false)) {
 			return nil
 		}
-		p = &part{ready: make(chan struct{}), size: size, whole: whole}
+		p = &part{ready: make(chan struct{}), size: size, whole: whole, mayLack: !a.stopsAtLoss()}
 		c.parts[key], c.size = p, c.size+size
 		a.running.Add(1)
 		go a.download(key, ref, p)
