@@ -38,6 +38,7 @@ func (s *MessageStore) recover(in *recovery.Inspection) (err error) {
 		return err
 	}
 	s.repairs.AwaitReplica(in.Audit)
+	s.repairs.AwaitFiles(in)
 	if err := s.loadFiles(end); err != nil {
 		return err
 	}

@@ -2,8 +2,11 @@ package store
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -120,5 +123,83 @@ func TestDamageIsRestoredFromAReplica(t *testing.T) {
 				})
 			}
 		}
+	})
+}
+
+// countPatiently reads a queue as a consumer does, which asks again while it gets nothing.
+func countPatiently(s *MessageStore, k base.QueueKey) (n int) {
+	var res GetResult
+	for at := QueueOffset(0); at < s.MaxOffset(k.Topic, k.QueueID); at = res.NextOffset {
+		s.Get(&GetRequest{Topic: k.Topic, QueueID: k.QueueID, Offset: at, MaxMsgs: 32, AllowCold: true}, &res)
+		n += res.Count
+		res.Messages.Release()
+	}
+	return n
+}
+
+func TestMissingLogFilesAreRestoredFromAReplica(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		sp := newSpecimen(t, 320, nil)
+		good, _ := scrubbedStore(t, sp.stopped.CloneAll(), nil)
+		want := logBytes(good)
+		for _, late := range []time.Duration{0, 10 * time.Second, 5 * time.Minute} {
+			sp.states(t, func(state string, fs *vfs.MemFS) {
+				var up atomic.Bool
+				source := func(_ context.Context, from PhyOffset, n int, accept func([]byte) bool) error {
+					if up.Load() && (accept(make([]byte, n)) || accept([]byte(want[from:][:n]))) {
+						return nil
+					}
+					return ErrNotFound
+				}
+				require.NoError(t, errors.Join(fs.Remove(logFile(16<<10)), fs.Remove(logFile(32<<10))))
+				s, lines := scrubbedStore(t, fs, source)
+				defer closeStore(t, s)
+				require.Equal(t, "2", s.RuntimeInfo()["damagedRecords"], "so that the alert fires")
+				if elapse(late); late > recovery.ReplicaPatience {
+					require.Less(t, countPatiently(s, specimenQueues[0]), 80, "consumers go on without the replica")
+				}
+				if up.Store(true); late > recovery.ReplicaPatience {
+					elapse(2 * recovery.MaxRestoreDelay)
+				}
+				for _, k := range specimenQueues[:3] {
+					require.Equal(t, 80, countPatiently(s, k), "%s, %v, %v", state, late, k)
+				}
+				if strings.HasPrefix(state, "stopped") {
+					require.Equal(t, 80, countPatiently(s, specimenQueues[3]), state)
+				} else { // a batch queue that was rebuilt across the hole has no places for the entries
+					elapse(2 * time.Minute)
+					require.Contains(t, strings.Join(lines.with("topic=B"), ""), "skylark store repair", state)
+				}
+				require.True(t, want == logBytes(s), state)
+				names, err := fs.List("/store/commitlog")
+				require.NoError(t, err)
+				require.False(t, slices.ContainsFunc(names, func(name string) bool { return len(name) != 20 }), names)
+
+				closeStore(t, s)
+				o, _ := damageOptions(fs)
+				_, err = (&Offline{Options: o}).Repair(func(*Report) bool { return true })
+				require.NoError(t, err)
+				repaired, _ := scrubbedStore(t, fs, nil)
+				defer closeStore(t, repaired)
+				require.Len(t, consume(t, repaired, specimenQueues[3]), 80, state)
+			})
+		}
+	})
+}
+
+func TestConsumersWaitWhileAMissingLogFileArrives(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		sp := newSpecimen(t, 800, nil)
+		good, _ := scrubbedStore(t, sp.stopped.CloneAll(), nil)
+		want := logBytes(good)
+		for from := PhyOffset(16 << 10); from <= 160<<10; from += 16 << 10 {
+			require.NoError(t, sp.stopped.Remove(logFile(from)))
+		}
+		s, _ := scrubbedStore(t, sp.stopped, func(_ context.Context, from PhyOffset, n int, accept func([]byte) bool) error {
+			<-time.After(4 * time.Second) // virtual
+			accept([]byte(want[from:][:n]))
+			return nil
+		})
+		require.Equal(t, 200, countPatiently(s, specimenQueues[0]))
 	})
 }

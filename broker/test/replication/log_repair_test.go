@@ -2,7 +2,10 @@ package replication_test
 
 import (
 	"math"
+	"os"
+	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -48,6 +51,24 @@ func TestRepairAfterRestart(t *testing.T) {
 		awaitBodies(p.Master, sent)
 		awaitBodies(p.Slave, sent)
 	}
+}
+
+func TestQuorumRestoresAMissingLogFile(t *testing.T) {
+	g, master, slave, _ := StartQuorum(t, "mappedFileSizeCommitLog=65536\nmaxMessageSize=8192\nflushDiskType=SYNC_FLUSH\n")
+	for range 60 {
+		master.MustSend("T", 1, "", strings.Repeat("x", 4000))
+	}
+	slave.WaitQueue("T", 1, 60)
+	slave.Stop()
+	name := filepath.Join(slave.Setup.Dir, "commitlog", "00000000000000065536")
+	require.NoError(t, os.Remove(name))
+	slave = Start(t, slave.Setup)
+	slave.Eventually(func() bool { return slave.Store().RuntimeInfo()["restoredLogBytes"] == "65536" })
+	g.InSync(master, 3)
+	said, err := g.HandOver(2)
+	require.NoError(t, err, said)
+	require.Len(t, slave.All("T", 1), 60)
+	require.FileExists(t, name)
 }
 
 // An export, a tail or a resend that took the wait for the end of the queue would leave out all later messages.

@@ -70,6 +70,11 @@ func (d *logDirs) locate(name string) string {
 			return path.Join(dir, file)
 		}
 	}
+	for _, dir := range d.o.JoinedLogDirs { // that of a missing file decides where the file goes
+		if _, err := d.FS.Stat(path.Join(dir, replacementPrefix+original)); err == nil {
+			return path.Join(dir, file)
+		}
+	}
 	from, _ := strconv.ParseUint(original, 10, 64)
 	dirs, _, _ := d.candidates()
 	return path.Join(dirs[from/uint64(d.o.MappedFileSizeCommitLog)%uint64(len(dirs))], file)

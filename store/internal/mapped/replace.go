@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"path"
+	"slices"
 	"sync/atomic"
 
 	"skylark/internal/vfs"
@@ -118,4 +119,33 @@ func (mf *File) copyTo(pos int64, live *atomic.Int64) (*File, error) {
 	fresh.SetPosition(pos)
 	fresh.storeTimestamp.Store(mf.storeTimestamp.Load())
 	return fresh, nil
+}
+
+// ReplacementPath is where the bytes of a missing file are gathered for Insert.
+func (q *FileQueue) ReplacementPath(from int64) string {
+	return path.Join(q.Dir, replacementPrefix+OffsetFileName(from))
+}
+
+// Insert puts a full, durable file into a hole between two others. It expires with the next one.
+func (q *FileQueue) Insert(from int64) error {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	files, name := q.List(), path.Join(q.Dir, OffsetFileName(from))
+	i := slices.IndexFunc(files, func(mf *File) bool { return mf.FileFrom >= from })
+	if i < 1 || files[i].FileFrom == from {
+		return ErrFileGone
+	}
+	if next, err := q.FS.Stat(files[i].Path); err == nil {
+		_ = q.FS.Chtimes(q.ReplacementPath(from), next.ModTime()) // else it expires later
+	}
+	if err := q.FS.Rename(q.ReplacementPath(from), name); err != nil {
+		return fmt.Errorf("store: %w", err)
+	}
+	mf, err := openMappedFile(q.FS, name, from, q.FileSize, &q.live)
+	if err != nil { // retention would not know the file
+		return errors.Join(err, q.FS.Remove(name))
+	}
+	q.files.Store(new(slices.Insert(slices.Clone(files), i, mf)))
+	_ = q.FS.SyncDir(q.Dir) // after a crash it is fetched again
+	return nil
 }

@@ -27,7 +27,7 @@ func (r *Repairer) report(f Finding) {
 		r.o.Log.Warn("unconfirmed end of the commit log is moved to "+DirName+"/", where...)
 		r.o.Truncated(f.File, pos, f.Bytes, f.Detail)
 	case LostMessages, MissingLog:
-		r.o.Log.Error("commit log files are missing; consumers skip what was there", where...)
+		r.o.Log.Error("commit log files are missing; consumers skip what was there unless a replica has a copy", where...)
 		r.o.Truncated(f.File, pos, f.Bytes, f.Detail)
 	case DamagedLog:
 		r.damagedRecords.Add(1)

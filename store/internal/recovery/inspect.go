@@ -41,8 +41,10 @@ type Inspection struct {
 	logFiles []mapped.FoundFile
 	// missingTo is where the log ended if its last files are gone, else 0.
 	missingTo int64
-	From      int64 // where the walk over the log began
-	Audit     *Audit
+	// holes are the missing files before that which nobody has given up. Plan finds them.
+	holes []base.Range
+	From  int64 // where the walk over the log began
+	Audit *Audit
 	// lostEnds are the ends of the queues that have entries for missing files in the inspected part.
 	lostEnds map[base.QueueKey]checkpoint.QueueMark
 }

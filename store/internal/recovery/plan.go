@@ -31,8 +31,10 @@ func (in *Inspection) Plan() (steps []Step, end int64, err error) {
 			hole := base.Range{From: a.files[i-1] + w.FileSize, To: f.From}
 			in.noteLostEnds(hole)
 			found := logFinding(&w.FileSet, LostMessages, hole, missingFile, "")
-			if in.o.Offline && !a.beginsAnew(f.From) {
-				found.Advice = "copy the missing files from a replica or a backup"
+			if !a.beginsAnew(f.From) {
+				if in.holes = append(in.holes, hole); in.o.Offline {
+					found.Advice = "copy the missing files from a replica or a backup"
+				}
 			}
 			steps = append(steps, Step{Findings: []Finding{found}})
 		}

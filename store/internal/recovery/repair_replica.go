@@ -132,6 +132,8 @@ func (r *Repairer) restoreRange(source ReplicaSource, in base.Range) error {
 	generation := r.queues.Version()
 	if !r.isWanted(in) {
 		return nil // restored or cut meanwhile
+	} else if r.cl.Files.Find(in.From) == nil && in.Len() == r.cl.Files.FileSize {
+		return r.restoreFile(source, in)
 	}
 	for skip := range maxFetchReplicas {
 		copied := r.replicaLog(source, skip, in.To)
@@ -149,13 +151,18 @@ func (r *Repairer) restoreRange(source ReplicaSource, in base.Range) error {
 			}
 			generation++
 		}
-		r.Forget(in)
-		r.restoredBytes.Add(in.Len())
-		r.o.Log.Warn("damaged part of the commit log restored from a replica", "file", copied.Files.Path(in.From),
-			"phyOffset", in.From, "sizeBytes", in.Len())
-		return r.checkAll(base.Range{From: in.From, To: min(in.To, int64(r.dispatched()))})
+		return r.restored(in)
 	}
 	return base.ErrCorrupt
+}
+
+// restored ends the wait for a range that has its bytes again.
+func (r *Repairer) restored(in base.Range) error {
+	r.Forget(in)
+	r.restoredBytes.Add(in.Len())
+	r.o.Log.Warn("damaged part of the commit log restored from a replica", "file", newLogWriter(r.o).Path(in.From),
+		"phyOffset", in.From, "sizeBytes", in.Len())
+	return r.checkAll(base.Range{From: in.From, To: min(in.To, int64(r.dispatched()))})
 }
 
 // replicaLog reads the log of the replica behind the first skip ones, up to end.
