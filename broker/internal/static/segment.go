@@ -57,16 +57,26 @@ func (s segment) end() (codec.QueueOffset, error) {
 		return s.svc.o.Store.MaxOffset(s.topic, s.QueueID), nil
 	}
 	end, err := s.queryOffset(codec.ReqGetMaxOffset, s.header())
-	if err == nil && end <= 0 {
-		err = s.checkKept()
+	if err == nil {
+		err = s.checkKept(end)
 	}
 	return end, err
 }
 
-// checkKept must confirm each answer of another broker that it has nothing. A broker without its store says the same.
-func (s segment) checkKept() error {
-	theirs, err := s.svc.mappingOf(s.topic, s.BrokerName)
-	if err == nil && theirs == nil {
+// checkKept must confirm every offset that another broker tells, because a broker without its store answers too, perhaps for
+// an ordinary topic of the same name. It takes time to fill one, so a recent check is enough for an offset above 0.
+func (s segment) checkKept(told codec.QueueOffset) error {
+	svc, key := s.svc, share{s.topic, s.BrokerName}
+	svc.mu.Lock()
+	recent := svc.kept[key]
+	svc.mu.Unlock()
+	if recent && told > 0 {
+		return nil
+	}
+	theirs, err := svc.mappingOf(s.topic, s.BrokerName)
+	svc.mu.Lock()
+	defer svc.mu.Unlock()
+	if svc.kept[key] = err == nil && theirs != nil; err == nil && theirs == nil {
 		return wording.Errorf("%s has lost its part of the static topic %s", s.BrokerName, s.topic)
 	}
 	return err
@@ -110,9 +120,9 @@ func (s segment) progress(group string, orStart bool) (at codec.QueueOffset, fou
 	at, err = s.queryOffset(codec.ReqQueryConsumerOffset, &codec.QueryConsumerOffsetRequestHeader{TopicHeader: physical,
 		ConsumerGroup: group, Topic: s.topic, QueueID: s.QueueID, SetZeroIfNotFound: &orStart})
 	if client.IsResponse(err, codec.RespQueryNotFound) {
-		return 0, false, s.checkKept()
-	} else if err == nil && at <= 0 {
-		err = s.checkKept()
+		return 0, false, s.checkKept(0)
+	} else if err == nil {
+		err = s.checkKept(at)
 	}
 	return at, err == nil, err
 }

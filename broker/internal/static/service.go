@@ -73,11 +73,15 @@ type Service struct {
 
 	mu       sync.Mutex
 	routes   map[string]*body.TopicRouteData
+	kept     map[share]bool // the results of checkKept, which expire with the routes
 	routesAt int64
 	// These two may lack any entry, and are cleared every trimInterval.
 	commits map[reader]lastCommit
 	gates   map[reader]*gate
 }
+
+// share is what one broker has of a topic.
+type share struct{ topic, broker string }
 
 // reader is a consumer group in a local segment of a queue that has moved. A change of the mapping makes it a new one.
 type reader struct {
@@ -88,7 +92,7 @@ type reader struct {
 // New returns a service that does no background work before Start.
 func New(o Options) *Service {
 	return &Service{o: o, calls: tasks.NewPool(maxCalls, maxQueuedCalls), routes: map[string]*body.TopicRouteData{},
-		commits: map[reader]lastCommit{}, gates: map[reader]*gate{}}
+		kept: map[share]bool{}, commits: map[reader]lastCommit{}, gates: map[reader]*gate{}}
 }
 
 // Close waits for what Go has accepted.
@@ -129,6 +133,7 @@ func (svc *Service) route(topic string) (route *body.TopicRouteData, err error) 
 	svc.mu.Lock()
 	if now := svc.o.Clock.Millis(); now < svc.routesAt || now-svc.routesAt >= routeMillis {
 		clear(svc.routes)
+		clear(svc.kept)
 		svc.routesAt = now
 	}
 	route = svc.routes[topic]
@@ -182,8 +187,8 @@ func (svc *Service) Pull(s *statictopic.Segment, h *codec.PullMessageHeader) (*c
 		return nil, err
 	}
 	got, err := client.ParsePull(answer)
-	if err == nil && got.MaxOffset <= 0 {
-		err = segment{Segment: s, svc: svc, topic: string(h.Topic)}.checkKept()
+	if err == nil {
+		err = segment{Segment: s, svc: svc, topic: string(h.Topic)}.checkKept(got.MaxOffset)
 	}
 	return got, err
 }

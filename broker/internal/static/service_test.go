@@ -16,6 +16,8 @@ func movedQueue(t *testing.T, e *servicetest.Env) (*Service, *statictopic.Queue)
 	r := e.Registrar(func(addr string, req, resp *codec.Command) {
 		if addr == "ns:1" {
 			resp.Body = []byte(`{"brokerDatas":[{"brokerName":"b","brokerAddrs":{0:"b:1"}}]}`)
+		} else if req.Code == codec.ReqGetTopicConfig {
+			resp.Body = []byte(`{"mappingDetail":{}}`)
 		} else if req.Get("lo") == "false" && req.Get("queueId") == "3" {
 			resp.Set("offset", onB[req.Code])
 		}

@@ -110,6 +110,12 @@ func TestWaitingOrderedPopsGoOnWhenAStaticPartIsGivenUp(t *testing.T) {
 
 // A broker whose volume is not mounted gets ordinary topics from a routine updateTopic -c, or from a send.
 func TestEmptyBrokerWithAnOrdinaryTopicGivesUpNothing(t *testing.T) {
+	for _, sends := range []int{0, 1, 5} {
+		t.Run(fmt.Sprint(sends, " messages"), func(t *testing.T) { runWithAnOrdinaryTopic(t, sends) })
+	}
+}
+
+func runWithAnOrdinaryTopic(t *testing.T, sends int) {
 	afterAMove(t, func(f *fleet, c *StaticCluster) {
 		c.A.HangUpAndStop()
 		s := f.setup
@@ -117,6 +123,10 @@ func TestEmptyBrokerWithAnOrdinaryTopicGivesUpNothing(t *testing.T) {
 		empty := Start(f.T, s)
 		empty.CreateGroup("g", nil)
 		empty.CreateTopic("T", 4, 6)
+		for i := range sends {
+			empty.MustSend("T", 0, "", "stray")
+			empty.Commit("g", "T", 0, codec.QueueOffset(i+1))
+		}
 		Elapse(2 * time.Second)
 		for _, req := range []*codec.Command{LitePull(1, 1),
 			Request(codec.ReqQueryConsumerOffset,
