@@ -71,10 +71,10 @@ func (svc *Service) giveUpAsFormerLeader(topic string, physicalID, id int32) err
 	return svc.drop(id, old)
 }
 
-// hasLost reports whether one of a queue's first n segments is lost. With orSilent, a broker that does not tell counts too.
-func (svc *Service) hasLost(q *statictopic.Queue, n int, orSilent bool) bool {
-	for i := range n {
-		if lost, err := svc.segment(q, i).isLost(); lost || orSilent && err != nil {
+// mayHaveLost reports whether a segment before a queue's last is lost, or its broker does not tell.
+func (svc *Service) mayHaveLost(q *statictopic.Queue) bool {
+	for i := range len(q.Segments) - 1 {
+		if lost, err := svc.segment(q, i).isLost(); lost || err != nil {
 			return true
 		}
 	}

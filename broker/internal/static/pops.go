@@ -46,11 +46,11 @@ func (svc *Service) Withheld(topic string, p Popper, changed func()) (ids []int3
 	if d == nil {
 		return nil
 	}
-	for _, items := range d.HostedQueues {
+	for id, items := range d.HostedQueues {
 		for i := 1; i < len(items); i++ {
 			if s := &items[i]; s.BrokerName == d.BrokerName {
 				at, _ := svc.o.Offsets.Query(p.Group, topic, s.QueueID)
-				if at <= codec.QueueOffset(s.StartOffset) && !svc.isOpen(topic, items, i, p, changed) {
+				if at <= codec.QueueOffset(s.StartOffset) && !svc.isOpen(topic, id, items, i, p, changed) {
 					ids = append(ids, s.QueueID)
 				}
 			}
@@ -60,7 +60,7 @@ func (svc *Service) Withheld(topic string, p Popper, changed func()) (ids []int3
 	return ids
 }
 
-func (svc *Service) isOpen(topic string, items []body.LogicQueueMappingItem, i int, p Popper, changed func()) bool {
+func (svc *Service) isOpen(topic string, id int32, items []body.LogicQueueMappingItem, i int, p Popper, changed func()) bool {
 	key, resets := reader{(*statictopic.Segment)(&items[i]), p.Group}, svc.o.Resets.Version()
 	svc.mu.Lock()
 	defer svc.mu.Unlock()
@@ -78,7 +78,7 @@ func (svc *Service) isOpen(topic string, items []body.LogicQueueMappingItem, i i
 		})
 	}
 	if svc.Go(func() {
-		if !svc.mayPop(topic, items, i, p, since) {
+		if !svc.mayPop(topic, id, items, i, p, since) {
 			retry()
 			return
 		}
@@ -94,22 +94,20 @@ func (svc *Service) isOpen(topic string, items []body.LogicQueueMappingItem, i i
 
 // mayPop asks about the segments before the local one at i. A group without an offset in that one is owed what arrives while
 // it waits, which it has done since a time in ms.
-func (svc *Service) mayPop(topic string, items []body.LogicQueueMappingItem, i int, p Popper, since int64) bool {
+func (svc *Service) mayPop(topic string, id int32, items []body.LogicQueueMappingItem, i int, p Popper, since int64) bool {
 	q := queueOf(topic, items[:i+1])
-	all, owedErr := !p.FromMax, error(nil)
-	if !all {
-		all, owedErr = svc.isOwedBefore(q, i, p.Group)
+	behind, err := svc.isBehind(q, p)
+	if head := items[len(items)-1]; err != nil && head.BrokerName != items[i].BrokerName {
+		svc.omitDropped(q, id, head.Gen)
+		behind, err = svc.isBehind(q, p)
 	}
-	_, behind, err := svc.unfinished(q, i, p.Group, all)
-	if err = cmp.Or(err, owedErr); i < len(items)-1 { // a former leader's list may name a broker that has been retired
-		err = nil
-	} else if err != nil { // the group may have begun before the move
+	if err != nil { // the group may have begun before the move
 		since = stale.Always
 	}
 	_, known := svc.o.Offsets.Query(p.Group, topic, q.Last().QueueID)
 	s := stale.Subscriber{Group: p.Group, Topic: topic}
 	if !known && svc.o.Stale.AwaitedSince(s) == 0 && !svc.o.Self.IsSlave() {
-		if since > stale.Always && svc.hasLost(q, i, i == len(items)-1) {
+		if since > stale.Always && svc.mayHaveLost(q) {
 			since = stale.Always
 		}
 		svc.o.Stale.Await(min(since, cmp.Or(svc.o.Stale.AwaitedSince(stale.Everyone), since)), []stale.Subscriber{s})
@@ -119,4 +117,38 @@ func (svc *Service) mayPop(topic string, items []body.LogicQueueMappingItem, i i
 	// that has been let in before.
 	admitted := known && !svc.o.Offsets.HasReset(topic, p.Group, q.Last().QueueID)
 	return !behind && q.Last().Placed() && (err == nil || !p.Order || admitted)
+}
+
+// isBehind reports whether a group has messages left before a queue's last segment.
+func (svc *Service) isBehind(q *statictopic.Queue, p Popper) (bool, error) {
+	n, all, owedErr := len(q.Segments)-1, !p.FromMax, error(nil)
+	if !all {
+		all, owedErr = svc.isOwedBefore(q, n, p.Group)
+	}
+	_, behind, err := svc.unfinished(q, n, p.Group, all)
+	return behind, cmp.Or(err, owedErr)
+}
+
+// omitDropped removes the segments before the last that the queue's leader no longer lists. A former leader's list stays as
+// it was at the move that made the generation gen, so it may name a broker that has been retired since.
+func (svc *Service) omitDropped(q *statictopic.Queue, id, gen int32) {
+	route, err := svc.route(q.Topic)
+	if err != nil {
+		return
+	}
+	for name, info := range route.TopicQueueMappingByBroker {
+		if _, leads := info.CurrIDMap[id]; !leads {
+			continue
+		}
+		theirs, _ := svc.mappingOf(q.Topic, name)
+		if theirs == nil {
+			continue
+		}
+		if items, last := theirs.HostedQueues[id], q.Last(); len(items) > 0 && items[len(items)-1].Gen >= gen {
+			q.Segments = slices.DeleteFunc(q.Segments, func(s *statictopic.Segment) bool {
+				listed, _ := segmentIn(items, body.LogicQueueMappingItem(*s))
+				return !listed && s != last
+			})
+		}
+	}
 }

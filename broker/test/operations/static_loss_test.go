@@ -146,6 +146,54 @@ func runWithAnOrdinaryTopic(t *testing.T, sends int) {
 	})
 }
 
+func TestOrderedPopsOfAMiddleSegmentWaitForTheFirstBroker(t *testing.T) {
+	for name, third := range map[string]bool{"moved back": false, "moved on": true} {
+		t.Run(name, func(t *testing.T) {
+			afterAMove(t, func(f *fleet, c *StaticCluster) {
+				last := c.A
+				if third {
+					last = f.startThird()
+				}
+				c.BeginMove(c.B, last)
+				c.Place(last, 200)
+				Elapse(2 * time.Second)
+				c.A.HangUpAndStop()
+				require.Empty(f, ackAll(c.B, true))
+				a := Start(f.T, f.setup)
+				Elapse(2 * time.Second)
+				require.Equal(f, []string{"b", "c"}, ackAll(a, true))
+				require.Equal(f, []string{"d"}, ackAll(c.B, true))
+			})
+		})
+	}
+}
+
+func TestPopsOfAMiddleSegmentSkipNothingWhileTheFirstBrokerIsDown(t *testing.T) {
+	afterALoss(t, func(f *fleet, c *StaticCluster) {
+		last := f.startThird()
+		c.BeginMove(c.B, last)
+		c.Place(last, 200)
+		Elapse(time.Minute)
+		require.Equal(f, []string{"e", "f"}, ackAll(c.B, false))
+	})
+}
+
+func TestOrderedPopsOfAMiddleSegmentWaitForNoRetiredBroker(t *testing.T) {
+	afterAMove(t, func(f *fleet, c *StaticCluster) {
+		last := f.startThird()
+		c.BeginMove(c.B, last)
+		c.Place(last, 200)
+		c.B.CreateGroup("new", nil)
+		Permitted(f, c.A.Purge("T", Everything))
+		Elapse(6 * time.Minute)
+		f.must("broker retire", "name=broker-a grace=0s")
+		c.A.HangUpAndStop()
+		got, _ := PopAnswer(f.T, c.B.Do(PopRequest("T", -1, 32, time.Hour, 5*time.Second,
+			func(h *codec.PopMessageRequestHeader) { h.ConsumerGroup, h.Order = "new", true })))
+		require.Equal(f, []string{"d"}, PopTexts(got))
+	})
+}
+
 func TestLossOfAStaticPartSkipsNothingInAMiddleSegment(t *testing.T) {
 	for name, read := range readTwoSegments {
 		for _, seen := range []bool{true, false} {
