@@ -77,12 +77,19 @@ func (d *Diagnosis) addStranded(list []stranded) {
 	if len(list) == 0 {
 		return
 	}
-	moves := func(q Progress) bool {
-		return !slices.ContainsFunc(list, func(s stranded) bool { return s.head == q.key() })
+	waits := func(q Progress) bool {
+		return slices.ContainsFunc(list, func(s stranded) bool { return s.head == q.key() })
 	}
-	d.Findings = slices.DeleteFunc(d.Findings, func(f Finding) bool {
-		return (f.Cause == UnownedQueue || f.Cause == SlowConsumers) && !slices.ContainsFunc(f.Queues, moves)
-	})
+	var kept []Finding
+	for _, f := range d.Findings {
+		if f.Cause == UnownedQueue || f.Cause == SlowConsumers {
+			if f.Queues = slices.DeleteFunc(f.Queues, waits); len(f.Queues) == 0 {
+				continue
+			}
+		}
+		kept = append(kept, f)
+	}
+	d.Findings = kept
 	named := map[[2]string]bool{}
 	for _, q := range list {
 		if key := [2]string{q.head.Topic, q.former}; !named[key] {

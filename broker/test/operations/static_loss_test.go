@@ -295,6 +295,25 @@ func TestDiagnosisNamesTheFormerBrokerOfAStaticQueue(t *testing.T) {
 	})
 }
 
+func TestDiagnosisBlamesNoConsumerForAQueueThatWaitsForAFormerBroker(t *testing.T) {
+	afterALoss(t, func(f *fleet, c *StaticCluster) {
+		f.a = c.B
+		c.B.Commit("g", "T", 1, 100)
+		c.B.CreateTopic("plain", 1, 6)
+		c.B.SendN("plain", 0, 1)
+		c.B.Commit("g", "plain", 0, 0)
+		c.B.Dial().Beat("other", Consumer(f, "g", 1, "T *", "plain *"))
+		Elapse(time.Minute)
+		var blamed []string
+		for _, finding := range f.diagnosis().Findings {
+			for _, q := range finding.Queues {
+				blamed = append(blamed, string(finding.Cause)+" "+q.Topic)
+			}
+		}
+		require.Equal(f, []string{"unowned-queue plain"}, blamed)
+	})
+}
+
 func TestManifestsLeaveStaticTopicsAlone(t *testing.T) {
 	afterAMove(t, func(f *fleet, c *StaticCluster) {
 		c.A.CreateTopic("plain", 1, 6)
