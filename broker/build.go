@@ -125,6 +125,10 @@ func (b *Broker) buildLite(h inside.Hooks) {
 		Offsets: b.offsets, Pop: func() *pop.Service { return b.receive.Engine() }, DrainSends: func() { b.produce.Drain() },
 		PushDeletions: func() { b.manage.NoteDeletions() }, MaxDeletions: h.MaxLiteDeletions,
 		MayMove: func() error { return b.admit.PopProgress() },
+		IsMember: func(group, id string) bool {
+			members := b.clients.Consumers().Get(group)
+			return members != nil && members.Client(id) != nil
+		},
 		Evicted: func(via reactor.Conn, h *codec.NotifyUnsubscribeLiteRequestHeader) {
 			remoting.NotifyEvicted(b.server, b.clients.Consumers(), via, h)
 		},

@@ -175,14 +175,16 @@ func (svc *Service) GroupInfo(h *codec.LiteInfoRequestHeader) (*GroupInfo, error
 // QueuesOf returns the lite topics that a group has read or subscribes to. Without a subscriber, it may want any.
 func (svc *Service) QueuesOf(g *group.Group) []string {
 	var subscribed []string
+	wasMember := map[string]bool{} // by client id
 	svc.mu.Lock()
 	for key, s := range svc.subscribers {
 		if key.group == g.Name && key.id != "" {
-			subscribed = slices.AppendSeq(subscribed, maps.Keys(s.queues))
+			subscribed, wasMember[key.id] = slices.AppendSeq(subscribed, maps.Keys(s.queues)), s.member
 		}
 	}
 	svc.mu.Unlock()
-	if len(subscribed) == 0 {
+	maps.DeleteFunc(wasMember, func(id string, was bool) bool { return was && !svc.o.IsMember(g.Name, id) })
+	if len(wasMember) == 0 { // subscriptions outlast their client by minutes
 		subscribed = Queues(svc.o.Store, g.LiteParent())
 	}
 	subscribed = slices.DeleteFunc(subscribed, func(name string) bool { return svc.o.Store.MaxOffset(name, 0) <= 0 })

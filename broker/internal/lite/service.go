@@ -43,6 +43,8 @@ type Options struct {
 	Pop func() *pop.Service
 	// MayMove refuses to move a group's offsets on this broker.
 	MayMove func() error
+	// IsMember reports whether a client is connected as a member of a group.
+	IsMember func(group, clientID string) bool
 	// DrainSends waits until the sends that were admitted are stored.
 	DrainSends func()
 	// PushDeletions waits until the slaves know of the deleted queues.

@@ -22,7 +22,7 @@ func newService(t *testing.T, e *servicetest.Env) (*Service, *[]string) {
 	require.NoError(t, e.Groups.Update(g))
 	var evicted []string
 	return New(Options{Config: e.Config, Clock: e.Clock, Store: e.Store, Topics: e.Topics, Groups: e.Groups,
-		Offsets: e.Offsets, MayMove: func() error { return nil },
+		Offsets: e.Offsets, MayMove: func() error { return nil }, IsMember: func(string, string) bool { return false },
 		Evicted: func(_ reactor.Conn, h *codec.NotifyUnsubscribeLiteRequestHeader) {
 			evicted = append(evicted, h.ClientID+" "+h.LiteTopic)
 		}}), &evicted

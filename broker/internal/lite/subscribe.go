@@ -39,6 +39,7 @@ type subscriber struct {
 	via    reactor.Conn
 	synced int64 // steady ms
 	polled int64 // ms
+	member bool  // its client was one when it last subscribed; the broker knows none behind RocketMQ's proxy
 
 	ready   []string // queues to look at, the longest waiting first
 	isReady map[string]bool
@@ -60,8 +61,12 @@ func (svc *Service) Subscribe(change *body.LiteSubscription, via reactor.Conn) e
 		return err
 	}
 	exclusive := change.Action == body.LitePartialAdd && attributes[group.LiteModel] == "Exclusive"
+	member := svc.o.IsMember(key.group, key.id)
 	svc.mu.Lock()
 	removed, err := svc.apply(key, change, queues, via, int(group.LiteQuota(&g.Config)))
+	if s := svc.subscribers[key]; s != nil {
+		s.member = member
+	}
 	var evicted []eviction
 	if err == nil && exclusive {
 		evicted = svc.evictOthers(key, queues)

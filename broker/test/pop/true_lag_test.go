@@ -27,6 +27,19 @@ func TestLagCountsLiteTopicsThatWereNeverRead(t *testing.T) {
 	})
 }
 
+func TestLagCoversAllLiteTopicsOnceTheLastSubscriberHasLeft(t *testing.T) {
+	withLiteBroker(t, "", func(t *testing.T, b liteBroker) {
+		b.Beat("one", Consumer(t, "g", 1, "P *"))
+		Permitted(t, b.subscribe("one", body.LiteCompleteAdd, nil, "a"))
+		for _, name := range "aaabbbbb" {
+			b.publish(string(name), "waits")
+		}
+		require.EqualValues(t, 3, b.LagOf("g"))
+		b.MustCall(codec.ReqUnregisterClient, &codec.UnregisterClientRequestHeader{ClientID: "one", ConsumerGroup: "g"}, nil)
+		require.EqualValues(t, 8, b.LagOf("g"))
+	})
+}
+
 func TestLagLeavesOutWhatWasCompacted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, _ := StartWaiting(t, ExpiringConf+"compactionScheduleInternal=1000\n")
