@@ -172,7 +172,7 @@ func (svc *Service) isOwed(group, topic string) bool {
 	return svc.o.Stale.AwaitedSince(stale.Subscriber{Group: group, Topic: topic}) == stale.Always
 }
 
-// isOwedBefore reports whether a group is one of the OwedGroups of the remote brokers of a queue's first n segments.
+// isOwedBefore reports whether a group is among the OwedGroups of another broker that has one of a queue's first n segments.
 func (svc *Service) isOwedBefore(q *statictopic.Queue, n int, group string) (bool, error) {
 	var failure error
 	for _, s := range q.Segments[:n] {

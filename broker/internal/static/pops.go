@@ -60,7 +60,8 @@ func (svc *Service) Withheld(topic string, p Popper, changed func()) (ids []int3
 	return ids
 }
 
-func (svc *Service) isOpen(topic string, id int32, items []body.LogicQueueMappingItem, i int, p Popper, changed func()) bool {
+func (svc *Service) isOpen(topic string, id int32, items []body.LogicQueueMappingItem, i int, p Popper,
+	changed func()) bool {
 	key, resets := reader{(*statictopic.Segment)(&items[i]), p.Group}, svc.o.Resets.Version()
 	svc.mu.Lock()
 	defer svc.mu.Unlock()
