@@ -1,6 +1,7 @@
 package timer
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -16,6 +17,7 @@ import (
 	"skylark/internal/clock"
 	"skylark/internal/testkit/errorfs"
 	"skylark/internal/vfs"
+	"skylark/store"
 )
 
 // overwrite changes up to n bytes of a file.
@@ -230,6 +232,49 @@ func TestFailedSyncThenKillThenPowerCut(t *testing.T) {
 			s = open(t, setup{fs: fsys})
 			after(10 * time.Second)
 			require.Equal(t, []string{"a", "b", "c"}, s.delivered(), file)
+		})
+	}
+}
+
+// The wheel knows its messages by their place in the log, so no read of a queue has them repaired in passing.
+func TestDueMessagesWaitForAReplicasCopy(t *testing.T) {
+	const file = 64 << 10
+	second := fmt.Sprintf("commitlog/%020d", file)
+	for _, fault := range []string{"missing", "damaged", "missing, and unknown errors are skipped"} {
+		synctest.Test(t, func(t *testing.T) {
+			o := setup{fs: newFS(t), live: DefaultLive()}
+			o.live.SkipUnknownError = strings.HasSuffix(fault, "skipped")
+			s := open(t, o)
+			want := map[string]int{}
+			recalled := s.put("recalled", 5*time.Second)
+			for i := range 150 {
+				name := fmt.Sprint(i, strings.Repeat("x", 600))
+				s.put(name, time.Duration(5+i%2)*time.Second)
+				if want[name] = 1; i == 70 {
+					s.recall("recalled", recalled)
+				}
+			}
+			after(time.Second)
+			s.stop()
+			good, err := vfs.ReadFile(o.fs, "/data/"+second)
+			require.NoError(t, err)
+			if fault == "damaged" {
+				overwrite(t, o.fs, second, 0, file/2, func(b []byte) { clear(b) })
+			} else {
+				require.NoError(t, o.fs.Remove("/data/"+second))
+			}
+			up := time.Now().Add(15 * time.Second)
+			o.source = func(_ context.Context, from store.PhyOffset, n int, accept func([]byte) bool) error {
+				if time.Now().After(up) && accept(good[from-file:][:n]) {
+					return nil
+				}
+				return store.ErrNotFound
+			}
+			s = open(t, o)
+			after(time.Minute)
+			got := counts(s.delivered())
+			require.Equal(t, len(want), len(got), fault)
+			require.Equal(t, want, got, fault)
 		})
 	}
 }

@@ -148,7 +148,7 @@ func (s *TimerMessageStore) collect(r *slotRun, sl slot) error {
 	}
 	slices.Reverse(items[len(r.items):])
 	for _, p := range recalls {
-		rec, err := s.record(p)
+		rec, err := s.wheelRecord(p)
 		if errors.Is(err, errGone) {
 			continue
 		}
@@ -218,11 +218,11 @@ func (s *TimerMessageStore) deliver(live *Live, p codec.PhyOffset, enqueue int64
 		s.o.Log.Error("timer message skipped: "+why, "phyOffset", int64(p), "slot", due-s.precision, "error", err)
 		return nil
 	}
-	rec, err := s.record(p)
+	rec, err := s.wheelRecord(p)
 	switch {
 	case errors.Is(err, errGone):
 		return skip("its record is gone", err)
-	case err != nil && live.SkipUnknownError:
+	case err != nil && live.SkipUnknownError && !errors.Is(err, errAwaitsRepair):
 		return skip("timerSkipUnknownError", err)
 	case err != nil:
 		return err

@@ -3,6 +3,7 @@ package timer
 import (
 	"errors"
 	"fmt"
+	"sort"
 	"strconv"
 
 	"skylark/codec"
@@ -313,6 +314,32 @@ var errGone = errors.New("timer: the record is gone")
 // record reads a message; its bytes are valid until the next call.
 func (s *TimerMessageStore) record(p codec.PhyOffset) (codec.Record, error) {
 	return s.readRecord(p, &s.buf)
+}
+
+// errAwaitsRepair marks a record that a replica may still supply.
+var errAwaitsRepair = errors.New("timer: the record awaits its repair")
+
+// wheelRecord is record for a message that the wheel names. Before it gives one up, it looks for its queue entry, because
+// the store repairs a record, or waits for a replica's copy, only when that entry is read.
+func (s *TimerMessageStore) wheelRecord(p codec.PhyOffset) (codec.Record, error) {
+	st := s.o.Store
+	rec, err := s.record(p)
+	if !errors.Is(err, errGone) || p < st.MinPhyOffset() {
+		return rec, err
+	}
+	first, unreadable := st.MinOffset(codec.TimerTopic, 0), false
+	sort.Search(int(st.MaxOffset(codec.TimerTopic, 0)-first), func(i int) bool {
+		if unreadable {
+			return true
+		}
+		e := st.QueueEntries(codec.TimerTopic, 0, first+codec.QueueOffset(i), 1)
+		unreadable = len(e) == 0
+		return unreadable || e[0].PhyOffset >= p
+	})
+	if unreadable {
+		return rec, fail("record", p, errAwaitsRepair)
+	}
+	return s.record(p)
 }
 
 // readRecord reads a message into *buf.

@@ -45,6 +45,7 @@ type setup struct {
 	logMax int64 // bytes of a CommitLog file
 	file   int64 // bytes of a TimerLog file
 	under  func(s Store) Store
+	source store.RepairSource
 }
 
 const (
@@ -95,6 +96,7 @@ func prepare(t *testing.T, o setup) *system {
 	var err error
 	s.store, err = store.Open(so)
 	require.NoError(t, err)
+	s.store.SetRepairSource(o.source)
 	if o.live == (Live{}) {
 		o.live = DefaultLive()
 	}

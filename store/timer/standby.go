@@ -246,7 +246,7 @@ func (s *TimerMessageStore) passSlot(t int64, sl slot, p progress) error {
 
 // keepRolling gives a message a later slot, unless it was delivered or its later copy is known.
 func (s *TimerMessageStore) keepRolling(u *unit, p progress) error {
-	rec, err := s.record(u.phy)
+	rec, err := s.wheelRecord(u.phy)
 	if errors.Is(err, errGone) {
 		return nil
 	}
