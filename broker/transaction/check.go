@@ -221,6 +221,23 @@ func (r *round) drop(tx *transaction) {
 	s.counts.add(tx.topic, -1)
 }
 
+var errAwaitsRepair = errors.New("the half message awaits its repair")
+
+// readHalf reads the half message of a transaction. Before it gives one up, it reads its queue entry, because only then
+// does the store repair a record or wait for a replica's copy.
+func (s *TransactionalMessageService) readHalf(tx *transaction) (*codec.Record, error) {
+	st, at := s.o.Store, codec.QueueOffset(tx.queueOffset)
+	rec, err := s.read(tx.phyOffset)
+	if !storeerr.IsGone(err) {
+		return rec, err
+	}
+	if len(st.QueueEntries(codec.HalfTopic, queue, at, 1)) == 0 &&
+		st.MinOffset(codec.HalfTopic, queue) <= at && at < st.MaxOffset(codec.HalfTopic, queue) {
+		return nil, errAwaitsRepair
+	}
+	return s.read(tx.phyOffset)
+}
+
 // gone takes a transaction out whose half message is not there any more. After any other error it stays open.
 func (r *round) gone(tx *transaction, err error) Reason {
 	if !storeerr.IsGone(err) {
@@ -274,7 +291,7 @@ func (r *round) next(tx *transaction, rec *codec.Record, checks int) error {
 
 // putBack moves a half message to the end of its queue without a question.
 func (r *round) putBack(tx *transaction, checks int, why Reason) Reason {
-	rec, err := r.s.read(tx.phyOffset)
+	rec, err := r.s.readHalf(tx)
 	if err != nil {
 		return r.gone(tx, err)
 	}
@@ -287,7 +304,7 @@ func (r *round) putBack(tx *transaction, checks int, why Reason) Reason {
 // ask puts a half message back with one check more and asks a producer about it.
 func (r *round) ask(tx *transaction, client *conn.Client) Reason {
 	s := r.s
-	rec, err := s.read(tx.phyOffset)
+	rec, err := s.readHalf(tx)
 	if err != nil {
 		return r.gone(tx, err)
 	}
@@ -347,7 +364,7 @@ func (r *round) question(tx *transaction, rec *codec.Record) (*codec.Command, er
 // giveUp moves a half message to TRANS_CHECK_MAX_TIME_TOPIC.
 func (r *round) giveUp(tx *transaction, why Reason) Reason {
 	s := r.s
-	rec, err := s.read(tx.phyOffset)
+	rec, err := s.readHalf(tx)
 	if err != nil {
 		return r.gone(tx, err)
 	}

@@ -1,6 +1,7 @@
 package transaction
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"testing"
@@ -10,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"skylark/codec"
+	"skylark/internal/vfs"
 	"skylark/store"
 )
 
@@ -311,6 +313,33 @@ func TestGone(t *testing.T) {
 		require.Zero(t, s.Stats().Open)
 		require.Contains(t, s.log.String(), "open transaction lost")
 		require.Equal(t, map[string]int64{"T": 0}, s.counts.counts())
+		s.stop()
+	})
+}
+
+func TestDamagedHalfMessageWaitsForAReplicasCopy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const name = "/data/commitlog/00000000000000000000"
+		fsys := newFS(t)
+		s := open(t, setup{fs: fsys})
+		after(time.Millisecond)
+		s.producer("G", "p")
+		p := s.prepare("m")
+		s.prepare("later")
+		after(500 * time.Millisecond)
+		good, err := vfs.ReadFile(fsys, name)
+		require.NoError(t, err)
+		up := time.Now().Add(10 * time.Second)
+		s.store.SetRepairSource(func(_ context.Context, from store.PhyOffset, n int, accept func([]byte) bool) error {
+			if time.Now().After(up) && accept(good[from:][:n]) {
+				return nil
+			}
+			return store.ErrNotFound
+		})
+		require.NoError(t, fsys.Corrupt(name, int64(p.put.PhyOffset), 20, func(b []byte) { clear(b) }))
+		after(time.Minute)
+		require.NotContains(t, s.log.String(), "open transaction lost")
+		require.EqualValues(t, 2, s.store.MaxOffset(codec.TransCheckMaxTimeTopic, 0), "both were asked about to the end")
 		s.stop()
 	})
 }

@@ -124,7 +124,7 @@ func (s *TransactionalMessageService) openInOrder() (out []*transaction) {
 // move sends one to another broker.
 func (e *EscapeService) move(tx *transaction) error {
 	s := e.view
-	rec, err := s.read(tx.phyOffset)
+	rec, err := s.readHalf(tx)
 	if err != nil && !storeerr.IsGone(err) {
 		return err
 	}
