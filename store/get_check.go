@@ -12,7 +12,8 @@ func (g *getter) skip(e queue.Ref, state queue.EntryState) bool {
 	if g.res.Count > 0 {
 		return false
 	}
-	if g.suspect = state != queue.EntryGone || g.s.repairs.AwaitsEntry(e); g.suspect {
+	g.suspect = state != queue.EntryGone || g.s.repairs.AwaitsEntry(e) || g.s.repairs.RestoredBytes() != g.restored
+	if g.suspect {
 		return false
 	}
 	g.expired = g.expired || e.PhyOffset < int64(g.s.cl.MinOffset())

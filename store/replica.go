@@ -101,6 +101,7 @@ func (s *MessageStore) Lead() error {
 		}
 	}
 	s.reput.inherited.Store(int64(s.cl.WroteEnd()))
+	s.repairs.WaitAgain() // a slave without a master had nobody to ask
 	s.cl.Lead()
 	s.flags.Clear(base.FlagSlave)
 	for _, a := range s.archives.all {

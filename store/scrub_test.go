@@ -203,3 +203,113 @@ func TestConsumersWaitWhileAMissingLogFileArrives(t *testing.T) {
 		require.Equal(t, 200, countPatiently(s, specimenQueues[0]))
 	})
 }
+
+// specimenWithHole returns a stopped store without its second log file, and the whole log.
+func specimenWithHole(t *testing.T) (fs *vfs.MemFS, log string) {
+	sp := newSpecimen(t, 320, nil)
+	good, _ := scrubbedStore(t, sp.stopped.CloneAll(), nil)
+	require.NoError(t, sp.stopped.Remove(logFile(16<<10)))
+	return sp.stopped, logBytes(good)
+}
+
+// sourceOf serves a log while up is true.
+func sourceOf(log string, up *atomic.Bool) RepairSource {
+	return func(_ context.Context, from PhyOffset, n int, accept func([]byte) bool) error {
+		if up.Load() && accept([]byte(log[from:][:n])) {
+			return nil
+		}
+		return ErrNotFound
+	}
+}
+
+// The hosts of a quorum boot at different speeds, so the election can come long after the start.
+func TestWaitForAReplicaBeginsAgainAtAnElection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fs, log := specimenWithHole(t)
+		var up atomic.Bool
+		s, _ := scrubbedStore(t, fs, sourceOf(log, &up))
+		s.Follow()
+		elapse(5 * time.Minute)
+		require.NoError(t, s.Lead())
+		time.AfterFunc(5*time.Second, func() { up.Store(true) })
+		require.Equal(t, 80, countPatiently(s, specimenQueues[0]))
+	})
+}
+
+func TestConsumersWaitForACopyThatBeginsLate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fs, log := specimenWithHole(t)
+		var up atomic.Bool
+		arriving, source := make(chan struct{}), sourceOf(log, &up)
+		s, _ := scrubbedStore(t, fs, func(ctx context.Context, from PhyOffset, n int, accept func([]byte) bool) error {
+			if up.Load() && n > 1 {
+				close(arriving)
+				<-time.After(4 * time.Second) // virtual
+			}
+			return source(ctx, from, n, accept)
+		})
+		elapse(5 * time.Minute)
+		up.Store(true)
+		<-arriving
+		require.Equal(t, 80, countPatiently(s, specimenQueues[0]))
+	})
+}
+
+func TestDamagedCopyOfAMissingLogFileEndsTheWait(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fs, log := specimenWithHole(t)
+		var up atomic.Bool
+		up.Store(true)
+		s, _ := scrubbedStore(t, fs, sourceOf(log[:20<<10]+strings.Repeat("?", 500)+log[20<<10+500:], &up))
+		defer time.AfterFunc(10*time.Minute, func() { up.Store(false) }).Stop() // or a failure would never end
+		began := time.Now()
+		countPatiently(s, specimenQueues[0])
+		require.Less(t, time.Since(began), 2*recovery.ReplicaPatience)
+	})
+}
+
+func TestMissingLogFileDoesNotTakeTheLastFreeBytes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fs, log := specimenWithHole(t)
+		var up atomic.Bool
+		s, lines := scrubbedStore(t, fs, sourceOf(log, &up))
+		fs.SetUsage(&vfs.DiskUsage{TotalBytes: 40 << 10, UsedBytes: 20 << 10, FreeBytes: 20 << 10, UsedRatio: 0.5})
+		up.Store(true)
+		time.AfterFunc(5*time.Minute, func() { fs.SetUsage(nil) })
+		began := time.Now()
+		require.Equal(t, 80, countPatiently(s, specimenQueues[0]))
+		require.GreaterOrEqual(t, time.Since(began), 5*time.Minute)
+		require.Len(t, lines.with("no room"), 1)
+	})
+}
+
+// openedFS calls opened before it opens a file for reading.
+type openedFS struct {
+	vfs.FS
+	opened func(name string)
+}
+
+func (fs openedFS) Open(name string) (vfs.File, error) {
+	fs.opened(name)
+	return fs.FS.Open(name)
+}
+
+// Queues that were rebuilt across the hole have blank entries until the restored file has been read.
+func TestConsumersWaitForTheEntriesOfARestoredLogFile(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fs, log := specimenWithHole(t)
+		require.NoError(t, fs.RemoveAll("/store/consumequeue"))
+		var up, slowed atomic.Bool
+		reading := make(chan struct{})
+		s, _ := scrubbedStore(t, openedFS{fs, func(name string) {
+			if name == logFile(16<<10) && up.Load() && !slowed.Swap(true) {
+				close(reading)
+				<-time.After(5 * time.Second) // virtual
+			}
+		}}, sourceOf(log, &up))
+		elapse(20 * time.Second)
+		up.Store(true)
+		<-reading
+		require.Equal(t, 80, countPatiently(s, specimenQueues[0]))
+	})
+}

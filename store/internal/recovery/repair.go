@@ -45,6 +45,7 @@ type Repairer struct {
 	mu       sync.Mutex
 	source   ReplicaSource
 	wanted   []wantedRange
+	copying  bool // a missing file arrives, so no consumer's time runs out
 	restarts *restarts
 
 	damagedRecords, restoredBytes, rebuiltEntries atomic.Int64

@@ -3,6 +3,7 @@ package recovery
 import (
 	"cmp"
 	"errors"
+	"slices"
 
 	"skylark/internal/clock"
 	"skylark/store/internal/base"
@@ -13,23 +14,23 @@ import (
 // A file that is missing from the middle of the log is fetched whole, under another name. So an interrupted copy changes
 // nothing, and the next start misses the file again.
 
+// maxAwaitedCopies bounds the attempts for which consumers wait, since every replica's copy of a file may be damaged.
+const maxAwaitedCopies = 2 * maxFetchReplicas
+
 // AwaitFiles notes the files that an inspection has missed.
 func (r *Repairer) AwaitFiles(in *Inspection) {
 	size, until := r.cl.Files.FileSize, clock.Steady(r.o.Clock)+ReplicaPatience.Milliseconds()
 	for _, hole := range in.holes {
 		for from := hole.From; from < min(hole.To, hole.From+maxWanted*size); from += size {
 			r.damagedRecords.Add(1)
-			r.want(wantedRange{base.Range{From: from, To: from + size}, until})
+			r.want(wantedRange{Range: base.Range{From: from, To: from + size}, until: until})
 		}
 	}
 }
 
-// restoreFile is restoreRange for a missing file.
+// restoreFile is restoreRange for a missing file. The caller holds fetchingFile.
 func (r *Repairer) restoreFile(source ReplicaSource, in base.Range) error {
-	if !r.fetchingFile.TryLock() {
-		return errAwaitsReplica
-	}
-	defer r.fetchingFile.Unlock()
+	defer r.endCopy()
 	cuts := r.cl.Cuts()
 	if !r.isWanted(in) {
 		return nil
@@ -46,6 +47,7 @@ func (r *Repairer) restoreFile(source ReplicaSource, in base.Range) error {
 	r.queues.Exclusive(func() {
 		if err = base.ErrStoreChanged; r.cl.Cuts() == cuts {
 			err = r.cl.Files.Insert(in.From)
+			r.queues.Invalidate() // what a check has concluded from the hole
 		}
 	})
 	if err != nil {
@@ -60,6 +62,10 @@ func (r *Repairer) fetchFile(replica *commitlog.Reader, in base.Range, name stri
 	if err := replica.Read(chunk[:1], in.From); err != nil { // most attempts end here
 		return err
 	}
+	_ = r.o.FS.Remove(name) // what a crash has left takes room
+	if err := r.beginCopy(in); err != nil {
+		return err
+	}
 	f, err := r.o.FS.Create(name)
 	if err != nil {
 		return err
@@ -72,7 +78,6 @@ func (r *Repairer) fetchFile(replica *commitlog.Reader, in base.Range, name stri
 		} else if _, err := f.WriteAt(b, p-in.From); err != nil {
 			return err
 		}
-		r.waitLonger()
 	}
 	return cmp.Or(r.checkFile(name, in), f.Sync())
 }
@@ -86,7 +91,6 @@ func (r *Repairer) checkFile(name string, in base.Range) error {
 	defer func() { _ = f.Close() }() // it was only read
 	log := commitlog.NewReader(r.o, record.FullCheck(r.o))
 	log.Read = func(b []byte, offset int64) error {
-		r.waitLonger()
 		_, err := f.ReadAt(b, offset-in.From)
 		return cmp.Or(r.ctx.Err(), err)
 	}
@@ -100,14 +104,41 @@ func (r *Repairer) checkFile(name string, in base.Range) error {
 	return log.Err
 }
 
-// waitLonger renews the time of the consumers that still wait, because a copy is under way.
-func (r *Repairer) waitLonger() {
+// update changes a wanted range, under the lock.
+func (r *Repairer) update(in base.Range, change func(w *wantedRange)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	now := clock.Steady(r.o.Clock)
-	for i := range r.wanted {
-		if now < r.wanted[i].until {
-			r.wanted[i].until = now + ReplicaPatience.Milliseconds()
+	if i := slices.IndexFunc(r.wanted, func(w wantedRange) bool { return w.Range == in }); i >= 0 {
+		change(&r.wanted[i])
+	}
+}
+
+// beginCopy holds the consumers until endCopy, unless the file's copies keep failing. A copy must leave room for the log's
+// next file. Until there is that room consumers wait too, since their messages are known to exist.
+func (r *Repairer) beginCopy(in base.Range) error {
+	if disk, err := r.o.FS.Usage(r.o.CommitLogDir); err != nil || disk.TotalBytes == 0 || int64(disk.FreeBytes) >= 2*in.Len() {
+		r.update(in, func(w *wantedRange) {
+			w.copies++
+			r.copying = r.copying || w.copies <= maxAwaitedCopies
+		})
+		return nil
+	}
+	r.update(in, func(w *wantedRange) {
+		if !w.noRoom {
+			r.o.Log.Error("the disk has no room for a replica's copy of a missing commit log file; consumers wait for it",
+				"file", newLogWriter(r.o).Path(in.From), "neededBytes", 2*in.Len())
 		}
+		w.noRoom, w.until = true, clock.Steady(r.o.Clock)+(MaxRestoreDelay+ReplicaPatience).Milliseconds()
+	})
+	return base.ErrDiskFull
+}
+
+// endCopy leaves time for the next file, or the next attempt. Only the holder of fetchingFile sets copying.
+func (r *Repairer) endCopy() {
+	if r.copying {
+		r.WaitAgain()
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.copying = false
 	}
 }

@@ -30,7 +30,10 @@ const (
 // wantedRange is a range of lost records that a replica may have.
 type wantedRange struct {
 	base.Range
-	until int64 // consumers wait for it up to this time of clock.Steady
+	until int64 // consumers wait for it up to this time of clock.Steady; with 0 they never do
+	// copies counts how often it began to arrive as a whole file. noRoom means that a full disk has been reported for it.
+	copies int
+	noRoom bool
 }
 
 // ReplicaSource is store.RepairSource.
@@ -46,7 +49,7 @@ func (r *Repairer) SetSource(source ReplicaSource) {
 // AwaitReplica notes the damage that an audit has found.
 func (r *Repairer) AwaitReplica(a *Audit) {
 	for _, d := range a.damage {
-		r.want(wantedRange{d.Range, clock.Steady(r.o.Clock) + ReplicaPatience.Milliseconds()})
+		r.want(wantedRange{Range: d.Range, until: clock.Steady(r.o.Clock) + ReplicaPatience.Milliseconds()})
 	}
 }
 
@@ -87,8 +90,25 @@ func (r *Repairer) awaited(in base.Range) bool {
 		return false
 	}
 	now := clock.Steady(r.o.Clock)
-	return slices.ContainsFunc(r.wanted, func(w wantedRange) bool { return now < w.until && w.Overlaps(in) })
+	return slices.ContainsFunc(r.wanted, func(w wantedRange) bool {
+		return (now < w.until || r.copying && w.until != 0) && w.Overlaps(in)
+	})
 }
+
+// WaitAgain gives the replicas a new ReplicaPatience, because they had no chance to answer so far.
+func (r *Repairer) WaitAgain() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	until := clock.Steady(r.o.Clock) + ReplicaPatience.Milliseconds()
+	for i := range r.wanted {
+		if w := &r.wanted[i]; w.until != 0 {
+			w.until = max(w.until, until)
+		}
+	}
+}
+
+// RestoredBytes grows before a wait ends. So a read can tell that what it saw as lost may be back.
+func (r *Repairer) RestoredBytes() int64 { return r.restoredBytes.Load() }
 
 // Forget stops asking for what overlaps a range.
 func (r *Repairer) Forget(in base.Range) {
@@ -129,10 +149,17 @@ func (r *Repairer) restore(in base.Range) (left bool) {
 
 // restoreRange writes the first intact copy over a range and gives its records their entries again.
 func (r *Repairer) restoreRange(source ReplicaSource, in base.Range) error {
+	whole := in.Len() == r.cl.Files.FileSize
+	if whole {
+		if !r.fetchingFile.TryLock() {
+			return errAwaitsReplica
+		}
+		defer r.fetchingFile.Unlock()
+	}
 	generation := r.queues.Version()
 	if !r.isWanted(in) {
 		return nil // restored or cut meanwhile
-	} else if r.cl.Files.Find(in.From) == nil && in.Len() == r.cl.Files.FileSize {
+	} else if whole && r.cl.Files.Find(in.From) == nil {
 		return r.restoreFile(source, in)
 	}
 	for skip := range maxFetchReplicas {
@@ -156,13 +183,20 @@ func (r *Repairer) restoreRange(source ReplicaSource, in base.Range) error {
 	return base.ErrCorrupt
 }
 
-// restored ends the wait for a range that has its bytes again.
+// restored ends the wait for a range that has its bytes again. Its entries come first, or consumers would skip blank ones.
 func (r *Repairer) restored(in base.Range) error {
-	r.Forget(in)
+	err := base.ErrStoreChanged
+	for errors.Is(err, base.ErrStoreChanged) && r.isWanted(in) {
+		err = r.checkAll(base.Range{From: in.From, To: min(in.To, int64(r.dispatched()))})
+	}
+	if !r.isWanted(in) {
+		return nil // restored or cut meanwhile
+	}
 	r.restoredBytes.Add(in.Len())
+	r.Forget(in)
 	r.o.Log.Warn("damaged part of the commit log restored from a replica", "file", newLogWriter(r.o).Path(in.From),
 		"phyOffset", in.From, "sizeBytes", in.Len())
-	return r.checkAll(base.Range{From: in.From, To: min(in.To, int64(r.dispatched()))})
+	return err
 }
 
 // replicaLog reads the log of the replica behind the first skip ones, up to end.
