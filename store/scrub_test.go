@@ -14,6 +14,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"skylark/codec"
 	"skylark/internal/vfs"
 	"skylark/store/internal/base"
 	"skylark/store/internal/index"
@@ -310,6 +311,50 @@ func TestConsumersWaitForTheEntriesOfARestoredLogFile(t *testing.T) {
 		elapse(20 * time.Second)
 		up.Store(true)
 		<-reading
+		require.Equal(t, 80, countPatiently(s, specimenQueues[0]))
+	})
+}
+
+// A check between a queue's intact entries is one of the whole log if it has none, and a start would wait for that.
+func TestReadOfAnAwaitedRecordChecksNoOtherFile(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		sp := newSpecimen(t, 320, func(_ int, m *codec.Message, at PhyOffset) {
+			if m.Topic == "U" && at > 20<<10 && at < 24<<10 {
+				m.Topic = "V"
+			}
+		})
+		require.NoError(t, sp.stopped.Remove(logFile(16<<10)))
+		var opens atomic.Int32
+		o, _ := damageOptions(openedFS{sp.stopped, func(name string) {
+			if name == logFile(0) {
+				opens.Add(1)
+			}
+		}})
+		o.ScrubBytesPerSecond = 0
+		s, err := Open(o)
+		require.NoError(t, err)
+		defer closeStore(t, s)
+		s.SetRepairSource(sourceOf("", new(atomic.Bool)))
+		require.NoError(t, s.Start())
+		synctest.Wait()
+		opens.Store(0)
+		require.Empty(t, s.QueueEntries("V", 0, 0, 1))
+		require.Zero(t, opens.Load())
+	})
+}
+
+func TestLongRecoveryDoesNotUseUpTheWaitForAReplica(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fs, log := specimenWithHole(t)
+		o, _ := damageOptions(fs)
+		s, err := Open(o)
+		require.NoError(t, err)
+		defer closeStore(t, s)
+		elapse(5 * time.Minute)
+		var up atomic.Bool
+		s.SetRepairSource(sourceOf(log, &up))
+		require.NoError(t, s.Start())
+		time.AfterFunc(5*time.Second, func() { up.Store(true) })
 		require.Equal(t, 80, countPatiently(s, specimenQueues[0]))
 	})
 }

@@ -52,6 +52,13 @@ func (r *Repairer) repairAround(cq queue.Queue, i int64) error {
 	if t.Lookup(cq.Info().Topic, cq.Info().QueueID) != cq || i < cq.Indexes().From || i >= cq.Indexes().To {
 		return base.ErrStoreChanged
 	}
+	if e, state := queue.Examine(r.cl, cq, i, record.CheckLengths); state == queue.EntryGone && r.AwaitsEntry(e.Ref) {
+		// The loss is known. A check would find nothing new, and reads the whole log for a queue without intact entries.
+		if r.restore(placeOf(e.Ref)); r.AwaitsEntry(e.Ref) {
+			return errAwaitsReplica
+		}
+		return nil
+	}
 	entries, log := r.surroundings(cq, i)
 	checkErr := r.checkAll(log)
 	if r.awaited(log) || errors.Is(checkErr, syscall.EIO) {

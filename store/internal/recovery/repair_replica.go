@@ -235,12 +235,15 @@ func holdsMessages(log *commitlog.Reader, in base.Range) bool {
 	return p == in.To
 }
 
-// AwaitsEntry is awaited for the lost message of an entry. A blank entry tells only that it lay behind an offset.
-func (r *Repairer) AwaitsEntry(e queue.Ref) bool {
+// AwaitsEntry is awaited for the lost message of an entry.
+func (r *Repairer) AwaitsEntry(e queue.Ref) bool { return r.awaited(placeOf(e)) }
+
+// placeOf is where the message of an entry lay. A blank entry tells only that it lay after an offset.
+func placeOf(e queue.Ref) base.Range {
 	if e.IsBlank() {
-		return r.awaited(base.Range{From: e.PhyOffset, To: math.MaxInt64})
+		return base.Range{From: e.PhyOffset, To: math.MaxInt64}
 	}
-	return r.awaited(base.Range{From: e.PhyOffset, To: e.End()})
+	return base.Range{From: e.PhyOffset, To: e.End()}
 }
 
 // wake tells that a range is wanted from the replicas.

@@ -46,6 +46,7 @@ func NewScrubber(repairs *Repairer, x *index.Service) *Scrubber {
 }
 
 func (c *Scrubber) Start() {
+	c.repairs.WaitAgain() // recovery may have taken long
 	c.running.Go(c.restoreLost)
 	c.running.Go(c.run)
 }
