@@ -31,8 +31,8 @@ func (s *TimerMessageStore) check(cp *Checkpoint, sl seal) error {
 	// power went while the first file was made.
 	if len(files) > 0 && (cp.LastTimerLogFlushPos > 0 || files[0].size > size) && sl.logFileSize != size &&
 		!slices.ContainsFunc(files, func(e logEntry) bool { return e.size == size }) {
-		return fmt.Errorf("timer: %s: %w: the file has %d bytes, mappedFileSizeTimerLog is %d; restore the setting, or "+
-			"remove %s to have it rebuilt from the commit log", files[0].name, store.ErrCorrupt, files[0].size, size, s.logDir())
+		return settingError(fmt.Sprintf("timer: %s: the file has %d bytes, mappedFileSizeTimerLog is %d; restore the setting, "+
+			"or remove %s to have it rebuilt from the commit log", files[0].name, files[0].size, size, s.logDir()))
 	}
 	precision := s.precision
 	switch {
@@ -44,11 +44,17 @@ func (s *TimerMessageStore) check(cp *Checkpoint, sl seal) error {
 		}
 	}
 	if precision != s.precision { // the slots would be misread
-		return fmt.Errorf("timer: %s: %w: messages wait in it with timerPrecisionMs=%d, the setting is %d; restore the "+
-			"setting until they are delivered", s.wf.name, store.ErrCorrupt, precision, s.precision)
+		return settingError(fmt.Sprintf("timer: %s: messages wait in it with timerPrecisionMs=%d, the setting is %d; "+
+			"restore the setting until they are delivered", s.wf.name, precision, s.precision))
 	}
 	return nil
 }
+
+// settingError reports intact files that do not fit a setting. It matches store.ErrCorrupt without having its text.
+type settingError string
+
+func (e settingError) Error() string { return string(e) }
+func (e settingError) Unwrap() error { return store.ErrCorrupt }
 
 // inferPrecision derives the precision of unsealed files from the latest slot, which holds the time of its last unit divided
 // by the precision. It returns the configured precision if nothing waits or the two do not match.

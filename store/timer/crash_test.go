@@ -254,7 +254,7 @@ func TestWrongSizes(t *testing.T) {
 			require.ErrorIs(t, err, store.ErrCorrupt)
 			require.ErrorContains(t, err, want)
 		}
-		f("/data/timerlog/00000000000000000000", setup{file: 2 * testFile}, func(*vfs.MemFS) {})
+		f("/data/timerlog/00000000000000000000: the file has", setup{file: 2 * testFile}, func(*vfs.MemFS) {})
 		f("/data/timerwheel", setup{}, func(fsys *vfs.MemFS) {
 			file, err := fsys.OpenReadWrite("/data/timerwheel")
 			require.NoError(t, err)

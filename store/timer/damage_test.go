@@ -107,7 +107,10 @@ func TestCheckFindsJavasPrecision(t *testing.T) {
 	unpackJava(t, o.FS)
 	require.NoError(t, Check(o))
 	o.Precision = 100 * time.Millisecond
-	require.ErrorContains(t, Check(o), "timerPrecisionMs=1000")
+	err := Check(o)
+	require.EqualError(t, err, "timer: /data/timerwheel: messages wait in it with timerPrecisionMs=1000, the setting is 100; "+
+		"restore the setting until they are delivered")
+	require.ErrorIs(t, err, store.ErrCorrupt)
 }
 
 // Java rewrites its own numbers only and leaves a stale seal behind.
