@@ -1,0 +1,131 @@
+package store
+
+import (
+	"context"
+	"os"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"skylark/internal/testkit/errorfs"
+	"skylark/internal/vfs"
+	"skylark/store/internal/base"
+	"skylark/store/internal/mapped"
+	"skylark/store/internal/recovery"
+)
+
+// badPage is the last page of the first log file.
+var badPage = base.Range{From: 12 << 10, To: 16 << 10}
+
+// badDisk holds a stopped store. Like a bad sector, badPage faults in a mapping and gives EIO to a read until it is written.
+type badDisk struct {
+	specimen
+	o    Options
+	file string
+	good []byte // the first log file
+	bad  atomic.Bool
+}
+
+func newBadDisk(t *testing.T) *badDisk {
+	dir := t.TempDir()
+	d := &badDisk{file: dir + "/commitlog/" + mapped.OffsetFileName(0)}
+	d.o, _ = damageOptions(errorfs.Wrap(vfs.OS, errorfs.Func(func(op errorfs.Op) error {
+		touched := base.Range{From: op.Off, To: op.Off + op.N}
+		switch {
+		case op.Path != d.file || !d.bad.Load() || !touched.Overlaps(badPage):
+		case op.Kind == errorfs.OpWrite && touched.From <= badPage.From && touched.To >= badPage.To:
+			d.bad.Store(false)
+		case op.Kind == errorfs.OpRead || op.Kind == errorfs.OpWrite: // to write a part of a page, the kernel reads it
+			return syscall.EIO
+		}
+		return nil
+	})))
+	d.o.RootDir, d.o.CommitLogDir, d.o.FlushDiskType = dir, dir+"/commitlog", AsyncFlush
+	d.o.FlushIntervalConsumeQueue = time.Second
+	s := openStore(t, d.o)
+	for _, m := range newSpecimen(t, 400, nil).messages {
+		mustPut(t, s, m)
+		d.messages = append(d.messages, m)
+	}
+	awaitDispatch(t, s)
+	closeStore(t, s)
+	var err error
+	d.good, err = os.ReadFile(d.file)
+	require.NoError(t, err)
+	return d
+}
+
+// startAndFail starts the store, and then lets the page fail.
+func (d *badDisk) startAndFail(t *testing.T, source RepairSource) *MessageStore {
+	s, err := Open(d.o)
+	require.NoError(t, err)
+	t.Cleanup(func() { closeStore(t, s) })
+	s.SetRepairSource(source)
+	require.NoError(t, s.Start())
+	d.bad.Store(true)
+	require.NoError(t, os.Truncate(d.file, badPage.From)) // which raises SIGBUS
+	return s
+}
+
+// requireWaits checks that consumers stop at the page, even when the store no longer waits for a replica.
+func (d *badDisk) requireWaits(t *testing.T, s *MessageStore) {
+	for range 2 {
+		for _, m := range d.messages {
+			if extent(m).Overlaps(badPage) {
+				var res GetResult
+				s.Get(&GetRequest{Topic: m.Topic, QueueID: m.QueueID, Offset: m.QueueOffset, MaxMsgs: 32, AllowCold: true}, &res)
+				res.Messages.Release()
+				require.Zero(t, res.Count)
+				require.Equal(t, m.QueueOffset, res.NextOffset, res.Status)
+			}
+		}
+		elapse(2 * recovery.ReplicaPatience)
+	}
+}
+
+func TestConsumersWaitAtAnUnreadablePageUntilTheDiskRecovers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := newBadDisk(t)
+		s := d.startAndFail(t, nil)
+		d.requireWaits(t, s)
+		f, err := os.OpenFile(d.file, os.O_WRONLY, 0)
+		require.NoError(t, err)
+		defer f.Close()
+		_, err = f.WriteAt(d.good[badPage.From:], badPage.From)
+		require.NoError(t, err)
+		d.bad.Store(false)
+		d.require(t, s, base.Range{}, "")
+	})
+}
+
+func TestUnreadablePageIsRestoredFromAReplica(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := newBadDisk(t)
+		var up atomic.Bool
+		s := d.startAndFail(t, func(_ context.Context, from PhyOffset, n int, accept func([]byte) bool) error {
+			if up.Load() && accept(d.good[from:][:n]) {
+				return nil
+			}
+			return ErrNotFound
+		})
+		d.requireWaits(t, s)
+		up.Store(true)
+		elapse(2 * recovery.MaxRestoreDelay)
+		d.require(t, s, base.Range{}, "")
+	})
+}
+
+func TestRepairDiscardsOnlyAnUnreadablePage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := newBadDisk(t)
+		d.bad.Store(true)
+		_, err := (&Offline{Options: d.o}).Repair(func(*Report) bool { return true })
+		require.NoError(t, err)
+		require.False(t, d.bad.Load(), "the page is written whole")
+		require.Positive(t, d.require(t, openStore(t, d.o), badPage, ""))
+	})
+}
