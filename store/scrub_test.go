@@ -358,3 +358,25 @@ func TestLongRecoveryDoesNotUseUpTheWaitForAReplica(t *testing.T) {
 		require.Equal(t, 80, countPatiently(s, specimenQueues[0]))
 	})
 }
+
+// A reader may hold a lock that replication and requests need.
+func TestReadLeavesTheCopyOfAFileToTheBackground(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fs, log := specimenWithHole(t)
+		var up atomic.Bool
+		source := sourceOf(log, &up)
+		s, _ := scrubbedStore(t, fs, func(ctx context.Context, from PhyOffset, n int, accept func([]byte) bool) error {
+			if n > 1 {
+				<-time.After(4 * time.Second) // virtual
+			}
+			return source(ctx, from, n, accept)
+		})
+		elapse(16 * time.Second) // the next attempt is due in 15 s
+		up.Store(true)
+		began := time.Now()
+		require.Empty(t, s.QueueEntries("T", 0, 20, 1))
+		require.Less(t, time.Since(began), time.Second)
+		elapse(5 * time.Second)
+		require.Equal(t, "16384", s.RuntimeInfo()["restoredLogBytes"])
+	})
+}

@@ -37,8 +37,6 @@ type Repairer struct {
 	cancel context.CancelFunc
 	// turn is held by the one read that is repairing.
 	turn chan struct{}
-	// fetchingFile is held while a missing file is copied.
-	fetchingFile sync.Mutex
 	// ReplayedFrom is the lowest offset that recovery has walked for the queues.
 	ReplayedFrom int64
 

@@ -28,7 +28,20 @@ func (r *Repairer) AwaitFiles(in *Inspection) {
 	}
 }
 
-// restoreFile is restoreRange for a missing file. The caller holds fetchingFile.
+// restoreForRead is restoreRange, but leaves a whole file to the scrubber, because a reader may hold a lock that the rest of
+// the broker needs.
+func (r *Repairer) restoreForRead(source ReplicaSource, in base.Range) error {
+	if in.Len() < r.cl.Files.FileSize {
+		return r.restoreRange(source, in)
+	}
+	if err := r.replicaLog(source, 0, in.To).Read(make([]byte, 1), in.From); err != nil {
+		return err
+	}
+	r.wake()
+	return errAwaitsReplica
+}
+
+// restoreFile is restoreRange for a missing file.
 func (r *Repairer) restoreFile(source ReplicaSource, in base.Range) error {
 	defer r.endCopy()
 	cuts := r.cl.Cuts()
@@ -133,7 +146,7 @@ func (r *Repairer) beginCopy(in base.Range) error {
 	return base.ErrDiskFull
 }
 
-// endCopy leaves time for the next file, or the next attempt. Only the holder of fetchingFile sets copying.
+// endCopy leaves time for the next file, or the next attempt. Only this goroutine sets copying.
 func (r *Repairer) endCopy() {
 	if r.copying {
 		r.WaitAgain()

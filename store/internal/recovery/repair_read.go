@@ -54,7 +54,7 @@ func (r *Repairer) repairAround(cq queue.Queue, i int64) error {
 	}
 	if e, state := queue.Examine(r.cl, cq, i, record.CheckLengths); state == queue.EntryGone && r.AwaitsEntry(e.Ref) {
 		// The loss is known. A check would find nothing new, and reads the whole log for a queue without intact entries.
-		if r.restore(placeOf(e.Ref)); r.AwaitsEntry(e.Ref) {
+		if r.restore(placeOf(e.Ref), r.restoreForRead); r.AwaitsEntry(e.Ref) {
 			return errAwaitsReplica
 		}
 		return nil
@@ -62,7 +62,7 @@ func (r *Repairer) repairAround(cq queue.Queue, i int64) error {
 	entries, log := r.surroundings(cq, i)
 	checkErr := r.checkAll(log)
 	if r.awaited(log) || errors.Is(checkErr, syscall.EIO) {
-		if left := r.restore(log); left && r.awaited(log) {
+		if left := r.restore(log, r.restoreForRead); left && r.awaited(log) {
 			return errAwaitsReplica
 		}
 	}

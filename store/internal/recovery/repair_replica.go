@@ -118,7 +118,7 @@ func (r *Repairer) Forget(in base.Range) {
 }
 
 // restore asks the replicas for the wanted ranges that overlap in. It returns whether any is still wanted.
-func (r *Repairer) restore(in base.Range) (left bool) {
+func (r *Repairer) restore(in base.Range, fetch func(ReplicaSource, base.Range) error) (left bool) {
 	r.Forget(base.Range{From: 0, To: int64(r.cl.MinOffset())})
 	r.mu.Lock()
 	source, wanted := r.source, slices.Clone(r.wanted)
@@ -127,7 +127,7 @@ func (r *Repairer) restore(in base.Range) (left bool) {
 		if source == nil || !w.Overlaps(in) {
 			continue
 		}
-		err := r.restoreRange(source, w.Range)
+		err := fetch(source, w.Range)
 		if err == nil {
 			continue
 		}
@@ -149,17 +149,10 @@ func (r *Repairer) restore(in base.Range) (left bool) {
 
 // restoreRange writes the first intact copy over a range and gives its records their entries again.
 func (r *Repairer) restoreRange(source ReplicaSource, in base.Range) error {
-	whole := in.Len() == r.cl.Files.FileSize
-	if whole {
-		if !r.fetchingFile.TryLock() {
-			return errAwaitsReplica
-		}
-		defer r.fetchingFile.Unlock()
-	}
 	generation := r.queues.Version()
 	if !r.isWanted(in) {
 		return nil // restored or cut meanwhile
-	} else if whole && r.cl.Files.Find(in.From) == nil {
+	} else if r.cl.Files.Find(in.From) == nil && in.Len() == r.cl.Files.FileSize {
 		return r.restoreFile(source, in)
 	}
 	for skip := range maxFetchReplicas {

@@ -62,7 +62,10 @@ func (c *Scrubber) restoreLost() {
 			return
 		case <-r.wakeup:
 		}
-		for delay := firstRestoreDelay; r.restore(base.Range{From: 0, To: math.MaxInt64}) && r.sleep(delay); {
+		for delay := firstRestoreDelay; r.restore(base.Range{From: 0, To: math.MaxInt64}, r.restoreRange); {
+			if !clock.Sleep(r.o.Clock, delay, r.wakeup, r.ctx.Done()) {
+				return
+			}
 			delay = min(2*delay, MaxRestoreDelay)
 		}
 	}
