@@ -16,7 +16,7 @@ const (
 	FlagLogicsQueueError      // a ConsumeQueue could not be written
 	FlagIndexFileError
 	FlagDiskFull
-	FlagFenced // another master took over
+	FlagFenced // the master's lease has ended, so another may have taken over
 	FlagLogicDiskFull
 	FlagClosed // ours: the store is not started or already closed
 	FlagSlave  // ours: the log is a copy of a master's
@@ -54,7 +54,7 @@ var flagTexts = []struct {
 	{FlagIndexFileError, "an IndexFile could not be written", nil},
 	{FlagDiskFull, "the disk of the CommitLog is too full", ErrDiskFull},
 	{FlagLogicDiskFull, "the disk of the ConsumeQueues is too full", ErrDiskFull},
-	{FlagFenced, "another master took over", nil},
+	{FlagFenced, "the master's lease has ended", nil},
 	{FlagSlave, "the broker is a slave", nil},
 	{FlagPaused, "puts are paused", nil},
 }
