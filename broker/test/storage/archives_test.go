@@ -67,6 +67,27 @@ func TestTierRetentionPerTopic(t *testing.T) {
 	})
 }
 
+func TestExpiredObjectsStayInTheTierWhileDeletionIsOff(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, wall := StartWaiting(t, ExpiringConf+TieredConf+"tieredStoreDeleteFileInterval=1000\ntieredStoreFileReservedTime=2\n"+
+			"tieredStoreDeleteFileEnable=false\ntimerWheelEnable=false\n")
+		c := b.Options.Config.Broker()
+		objects := func() []string {
+			Elapse(3 * time.Second)
+			names, _ := b.Options.FS.List(fmt.Sprintf("/tier/skylark/%s/%s/A/0", c.BrokerClusterName, c.BrokerName))
+			return names
+		}
+		Permitted(t, b.CreateWithAttributes("A", ""))
+		b.MustSend("A", 0, "", "m")
+		b.RollAndExpire()
+		b = later(b, wall, 3*time.Hour)
+		require.Len(t, objects(), 1)
+		require.Equal(t, []string{"m"}, b.PullFromZero("A"))
+		Permitted(t, b.UpdateConfig("tieredStoreDeleteFileEnable=true\n"))
+		require.Empty(t, objects())
+	})
+}
+
 func TestNewSlaveGetsCompactedTopics(t *testing.T) {
 	t.Parallel()
 	const conf = "mappedFileSizeCommitLog=65536\n"
