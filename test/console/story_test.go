@@ -68,7 +68,7 @@ func TestStoryAndClients(t *testing.T) {
 	c.Admin("dlq resend customs -y")
 	c.AwaitAdmin("message track "+id, `dead +customs.*\n.* resent +customs.*\n.* retried +customs.*\n.* dead +customs`)
 
-	member := regexp.MustCompile(`\S+@courier-new`).FindString(c.Admin("client list"))
+	member := regexp.MustCompile(`\S*@courier-new`).FindString(c.Admin("client list")) // no IP on a loopback-only host
 	c.AwaitAdmin("client get --threads courier "+member, `(?s)library: +\S+.*parcels +new.*\nthreads:\ngoroutine \d+`)
 	c.AwaitAdmin("client get courier gone", `has no connected client "gone"`)
 	b.open("clients")
