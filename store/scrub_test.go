@@ -375,7 +375,7 @@ func TestReadLeavesTheCopyOfAFileToTheBackground(t *testing.T) {
 		up.Store(true)
 		began := time.Now()
 		require.Empty(t, s.QueueEntries("T", 0, 20, 1))
-		require.Less(t, time.Since(began), time.Second)
+		require.Zero(t, time.Since(began), "a search reads many entries, also while an election holds the sends")
 		elapse(5 * time.Second)
 		require.Equal(t, "16384", s.RuntimeInfo()["restoredLogBytes"])
 	})

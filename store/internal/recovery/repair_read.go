@@ -19,8 +19,8 @@ const (
 )
 
 // RepairEntry is called by a read that cannot get past the i-th entry of a queue. It returns true if the read should
-// try again now. It waits for the disk, and for replicas.
-func (r *Repairer) RepairEntry(cq queue.Queue, i int64) bool {
+// try again now. It waits for the disk, and for replicas. eager says that the reader repeats a failed read at once.
+func (r *Repairer) RepairEntry(cq queue.Queue, i int64, eager bool) bool {
 	timeout := make(chan struct{})
 	defer r.o.Clock.AfterFunc(repairTimeout, func() { close(timeout) }).Stop()
 	select {
@@ -36,7 +36,9 @@ func (r *Repairer) RepairEntry(cq queue.Queue, i int64) bool {
 		return true
 	}
 	r.o.Log.Debug("a read waits for a repair", "topic", cq.Info().Topic, "queueId", cq.Info().QueueID, "entry", i, "err", err)
-	r.sleep(repairPause)
+	if eager || !errors.Is(err, errAwaitsReplica) {
+		r.sleep(repairPause)
+	}
 	return false
 }
 
