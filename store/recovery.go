@@ -63,6 +63,7 @@ func (s *MessageStore) claim(in *recovery.Inspection) error {
 
 // loadFiles maps the log, which ends at end.
 func (s *MessageStore) loadFiles(end int64) error {
+	s.cl.Files.RemoveReplacements()
 	if _, err := s.cl.Files.Load(); err != nil {
 		return err
 	}

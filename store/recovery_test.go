@@ -3,6 +3,7 @@ package store
 import (
 	"fmt"
 	"log/slog"
+	"os"
 	"path"
 	"slices"
 	"strconv"
@@ -321,4 +322,14 @@ func TestTornTailIsKeptWhole(t *testing.T) {
 		copy(got[at:], kept)
 	}
 	require.Equal(t, want, got)
+}
+
+// RocketMQ refuses a log directory that has a file of another size.
+func TestRecoveryRemovesAnUnfinishedCopyOfALogFile(t *testing.T) {
+	sp, name := newSpecimen(t, 8, nil), "/store/commitlog/new.00000000000000016384"
+	require.NoError(t, vfs.WriteFileAtomic(sp.killed, name, []byte("half"), false))
+	o, _ := damageOptions(sp.killed)
+	openStore(t, o)
+	_, err := sp.killed.Stat(name)
+	require.ErrorIs(t, err, os.ErrNotExist)
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"path"
 	"slices"
+	"strings"
 	"sync/atomic"
 
 	"skylark/internal/vfs"
@@ -124,6 +125,16 @@ func (mf *File) copyTo(pos int64, live *atomic.Int64) (*File, error) {
 // ReplacementPath is where the bytes of a missing file are gathered for Insert.
 func (q *FileQueue) ReplacementPath(from int64) string {
 	return path.Join(q.Dir, replacementPrefix+OffsetFileName(from))
+}
+
+// RemoveReplacements removes those that a crash has left unfinished.
+func (q *FileQueue) RemoveReplacements() {
+	names, _ := q.FS.List(q.Dir) // Load reports the error
+	for _, name := range names {
+		if original, ok := strings.CutPrefix(name, replacementPrefix); ok && IsNumberName(original, offsetFileNameDigits) {
+			_ = q.FS.Remove(path.Join(q.Dir, name)) // it only takes room
+		}
+	}
 }
 
 // Insert puts a full, durable file into a hole between two others. It expires with the next one.

@@ -75,7 +75,7 @@ func (r *Repairer) fetchFile(replica *commitlog.Reader, in base.Range, name stri
 	if err := replica.Read(chunk[:1], in.From); err != nil { // most attempts end here
 		return err
 	}
-	_ = r.o.FS.Remove(name) // what a crash has left takes room
+	_ = r.o.FS.Remove(name) // the copy of another replica takes room
 	if err := r.beginCopy(in); err != nil {
 		return err
 	}
