@@ -8,20 +8,20 @@ import (
 	"skylark/controller/node"
 )
 
-// maxGuests bounds the remembered senders outside the known membership: empty nodes that ask for the group, and members
+// maxOutsiders bounds the remembered senders outside the known membership: empty nodes that ask for the group, and members
 // that were added while this one was away.
-const maxGuests = 16
+const maxOutsiders = 16
 
 // peerView is an immutable list of the controllers that this one can reach. Only the loop replaces it.
 type peerView struct {
-	members []member // from the log; from the configuration while the node is empty
-	guests  []member // the newest first
+	members   []member // from the log; from the configuration while the node is empty
+	outsiders []member // the newest first
 }
 
 // byRaftID returns the controller whose name has that RaftID, or the zero value.
 func (c *Controller) byRaftID(id uint64) member {
 	view := c.view.Load()
-	for _, list := range [][]member{view.guests, view.members, c.members.members} {
+	for _, list := range [][]member{view.outsiders, view.members, c.members.members} {
 		for _, m := range list {
 			if node.RaftID(m.id) == id {
 				return m
@@ -62,16 +62,16 @@ func (c *Controller) meet(sender member, ms []raftpb.Message) {
 			return
 		}
 	}
-	guests := append([]member{sender}, view.guests[:min(len(view.guests), maxGuests-1)]...)
-	c.view.Store(&peerView{members: view.members, guests: guests})
+	outsiders := append([]member{sender}, view.outsiders[:min(len(view.outsiders), maxOutsiders-1)]...)
+	c.view.Store(&peerView{members: view.members, outsiders: outsiders})
 	c.dropStaleLinks()
 }
 
 // forget drops the address that a controller gave for itself, after a request to it has failed.
 func (c *Controller) forget(id uint64) {
 	view := c.view.Load()
-	guests := slices.DeleteFunc(slices.Clone(view.guests), func(m member) bool { return node.RaftID(m.id) == id })
-	c.view.Store(&peerView{members: view.members, guests: guests})
+	outsiders := slices.DeleteFunc(slices.Clone(view.outsiders), func(m member) bool { return node.RaftID(m.id) == id })
+	c.view.Store(&peerView{members: view.members, outsiders: outsiders})
 	c.dropStaleLinks()
 }
 

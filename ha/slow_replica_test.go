@@ -146,11 +146,11 @@ func TestSlowReplicaAsync(t *testing.T) {
 // With allAckInSyncStateSet sends wait for a replica that hangs until it has left the SyncStateSet, and no answer takes more
 // than the bound of docs/manual/ha.md; afterwards none waits for it.
 func TestSlowReplicaSync(t *testing.T) {
-	f := func(live Live, patience time.Duration, meanwhile store.PutStatus) {
+	f := func(live Live, waitLimit time.Duration, meanwhile store.PutStatus) {
 		t.Helper()
 		synctest.Test(t, func(t *testing.T) {
 			live.Rule, live.InSyncReplicas, live.AllAckInSyncStateSet, live.Refuse = InSyncReplicas, 1, true, true
-			live.MaxTimeSlaveNotCatchup = patience
+			live.MaxTimeSlaveNotCatchup = waitLimit
 			g := newTrio(t, live)
 			defer g.close()
 			status, took := g.put()
@@ -171,9 +171,9 @@ func TestSlowReplicaSync(t *testing.T) {
 				require.Less(t, time.Since(began), time.Minute)
 			}
 			left := time.Since(began)
-			t.Logf("patience %v: slowest %v, without it after %v", patience, slowest, left)
-			require.LessOrEqual(t, slowest, min(patience+setInterval+2*controllerTime, 3*time.Second))
-			require.LessOrEqual(t, left, patience+setInterval+2*controllerTime+3*time.Second)
+			t.Logf("waitLimit %v: slowest %v, without it after %v", waitLimit, slowest, left)
+			require.LessOrEqual(t, slowest, min(waitLimit+setInterval+2*controllerTime, 3*time.Second))
+			require.LessOrEqual(t, left, waitLimit+setInterval+2*controllerTime+3*time.Second)
 			for range 200 {
 				status, took := g.put()
 				require.Equal(t, store.PutOK, status)

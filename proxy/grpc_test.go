@@ -22,7 +22,7 @@ import (
 )
 
 func (s *system) receiveOne(c *grpcclient.Client) *pb.Message {
-	for deadline := time.Now().Add(patience); ; {
+	for deadline := time.Now().Add(waitLimit); ; {
 		got, err := c.Receive(s.Context(), "a", 1, time.Hour)
 		require.NoError(s, err)
 		if len(got) > 0 {
@@ -226,7 +226,7 @@ func TestCheckBackThroughAnotherProxy(t *testing.T) {
 	t.Parallel()
 	s := newSystem(t, quickChecks)
 	one, two := s.addProxy(""), s.addProxy("")
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitLimit)
 	defer cancel()
 	checker, sender := s.grpcClient(one, grpcclient.Options{Topic: "T"}), s.grpcClient(two, grpcclient.Options{Topic: "T"})
 	stream, err := checker.Announce(ctx)
@@ -251,7 +251,7 @@ func TestAbandonedPollIsWithdrawn(t *testing.T) {
 	s := newSystem(t, "")
 	ctx, cancel := context.WithCancel(t.Context())
 	go s.addProxy("").Backend().Pop(ctx, &backend.Call{}, "a", &codec.PopMessageRequestHeader{ConsumerGroup: "G", Topic: "T",
-		QueueID: -1, MaxMsgNums: 1, InvisibleTime: 60000, PollTime: 2 * patience.Milliseconds(),
+		QueueID: -1, MaxMsgNums: 1, InvisibleTime: 60000, PollTime: 2 * waitLimit.Milliseconds(),
 		BornTime: time.Now().UnixMilli()}, nil)
 	s.awaitPolls("1")
 	cancel()

@@ -24,8 +24,8 @@ import (
 )
 
 const (
-	patience = time.Minute
-	tick     = 10 * time.Millisecond
+	waitLimit = time.Minute
+	tick      = 10 * time.Millisecond
 )
 
 var (
@@ -107,7 +107,7 @@ func (s *system) addTopic(broker, name, messageType string) {
 
 func (s *system) eventually(ok func() bool) {
 	s.Helper()
-	require.Eventually(s, ok, patience, tick)
+	require.Eventually(s, ok, waitLimit, tick)
 }
 
 func proxyOptions(t *testing.T, settings string) proxy.Options {
@@ -123,7 +123,7 @@ func (s *system) addProxy(settings string) *proxy.Proxy {
 }
 
 func (s *system) grpcClient(p *proxy.Proxy, o grpcclient.Options) *grpcclient.Client {
-	o.Addr, o.Timeout = p.GRPCAddr(), patience
+	o.Addr, o.Timeout = p.GRPCAddr(), waitLimit
 	c, err := grpcclient.New(o)
 	require.NoError(s, err)
 	s.Cleanup(c.Close)
@@ -137,7 +137,7 @@ type peer struct {
 }
 
 func (s *system) dial(addr string, o client.Options) *peer {
-	o.CallTimeout = patience
+	o.CallTimeout = waitLimit
 	p := &peer{client.New(o), addr}
 	s.Cleanup(func() { _ = p.Close() })
 	return p

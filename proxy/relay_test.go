@@ -87,7 +87,7 @@ func (s *system) connect(p *proxy.Proxy) net.Conn {
 	conn, err := net.Dial("tcp", p.RemotingAddr())
 	require.NoError(s, err)
 	s.Cleanup(func() { _ = conn.Close() })
-	require.NoError(s, conn.SetDeadline(time.Now().Add(patience)))
+	require.NoError(s, conn.SetDeadline(time.Now().Add(waitLimit)))
 	return conn
 }
 

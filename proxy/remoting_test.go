@@ -178,7 +178,7 @@ func TestRemotingRequestsCountAgainstTheBudget(t *testing.T) {
 	others.Dequeue(500 << 10)
 	require.NoError(t, c.join("c"))
 	go c.ask(codec.ReqPopMessage, &codec.PopMessageRequestHeader{ConsumerGroup: "G", Topic: "T", QueueID: -1, MaxMsgNums: 1,
-		InvisibleTime: 60000, PollTime: 2 * patience.Milliseconds(), BornTime: time.Now().UnixMilli()}, nil)
+		InvisibleTime: 60000, PollTime: 2 * waitLimit.Milliseconds(), BornTime: time.Now().UnixMilli()}, nil)
 	s.awaitPolls("1")
 	require.Positive(t, memory.Used())
 	require.NoError(t, c.Close())

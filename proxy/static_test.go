@@ -66,7 +66,7 @@ func TestRemotingConsumersFollowAQueueOfAStaticTopic(t *testing.T) {
 		require.Eventually(t, func() bool {
 			resp, err := c.askLogical(codec.ReqGetMaxOffset, "queueId", "0")
 			return err == nil && resp.Get("offset") == end
-		}, patience, tick, "the end at %s", leader)
+		}, waitLimit, tick, "the end at %s", leader)
 
 		ask := func(code int, fields ...string) *codec.Command {
 			resp, err := c.askLogical(code, append(fields, "queueId", "0")...)

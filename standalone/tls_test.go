@@ -30,7 +30,7 @@ import (
 	"skylark/standalone"
 )
 
-const patience = 20 * time.Second
+const waitLimit = 20 * time.Second
 
 type keys = map[string]string
 
@@ -73,7 +73,7 @@ func startNamesrv(t *testing.T, log *slog.Logger, all ...keys) *namesrv.NameServ
 
 // call sends an empty request on a new connection.
 func call(t *testing.T, addr any, o client.Options, code int) error {
-	o.Log, o.CallTimeout, o.ConnectTimeout = quiet, patience, patience
+	o.Log, o.CallTimeout, o.ConnectTimeout = quiet, waitLimit, waitLimit
 	c := client.New(o)
 	defer c.Close()
 	_, err := c.Do(t.Context(), fmt.Sprint(addr), codec.NewRequest(code))
@@ -164,14 +164,14 @@ func TestReloadKeepsConnections(t *testing.T) {
 		defer tc.Close()
 		return tc.ConnectionState().PeerCertificates[0].Equal(c.Pair.Leaf)
 	}
-	conn, err := client.Dial(t.Context(), addr, client.Options{TLS: anonymous, CallTimeout: patience})
+	conn, err := client.Dial(t.Context(), addr, client.Options{TLS: anonymous, CallTimeout: waitLimit})
 	require.NoError(t, err)
 	defer conn.Close()
 
 	require.NoError(t, os.Rename(renewed.CertPath, old.CertPath)) // the key does not match yet
-	require.Eventually(t, func() bool { return shows(old) && complaints.Load() == 1 }, patience, 50*time.Millisecond)
+	require.Eventually(t, func() bool { return shows(old) && complaints.Load() == 1 }, waitLimit, 50*time.Millisecond)
 	require.NoError(t, os.Rename(renewed.KeyPath, old.KeyPath))
-	require.Eventually(t, func() bool { return shows(renewed) }, patience, 50*time.Millisecond)
+	require.Eventually(t, func() bool { return shows(renewed) }, waitLimit, 50*time.Millisecond)
 	_, err = conn.Call(t.Context(), codec.NewRequest(codec.ReqGetBrokerClusterInfo))
 	require.NoError(t, err)
 }
@@ -264,7 +264,7 @@ func TestStandaloneProtectsBothServers(t *testing.T) {
 	require.ErrorIs(t, call(t, sys.BrokerAddr(), client.Options{}, codec.ReqGetBrokerConfig), client.ErrClosed)
 	require.NoError(t, call(t, sys.BrokerAddr(), client.Options{TLS: anonymous}, codec.ReqGetBrokerConfig))
 
-	c := client.New(client.Options{TLS: anonymous, CallTimeout: patience})
+	c := client.New(client.Options{TLS: anonymous, CallTimeout: waitLimit})
 	defer c.Close()
 	info, err := client.NewNameServers(c, []string{sys.NamesrvAddr()}).ClusterInfo(t.Context())
 	require.NoError(t, err)

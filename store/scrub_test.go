@@ -113,10 +113,10 @@ func TestDamageIsRestoredFromAReplica(t *testing.T) {
 					s, _ := scrubbedStore(t, fs, source)
 					defer closeStore(t, s)
 					elapse(late)
-					if late > recovery.ReplicaPatience {
+					if late > recovery.ReplicaTimeout {
 						require.Positive(t, sp.require(t, s, bad, state), "consumers go on without the replica")
 					}
-					if up.Store(true); late > recovery.ReplicaPatience {
+					if up.Store(true); late > recovery.ReplicaTimeout {
 						elapse(2 * recovery.MaxRestoreDelay)
 					}
 					require.Len(t, consume(t, s, specimenQueues[0]), 50, "%s, %v, %v", state, bad, late)
@@ -156,10 +156,10 @@ func TestMissingLogFilesAreRestoredFromAReplica(t *testing.T) {
 				s, lines := scrubbedStore(t, fs, source)
 				defer closeStore(t, s)
 				require.Equal(t, "2", s.RuntimeInfo()["damagedRecords"], "so that the alert fires")
-				if elapse(late); late > recovery.ReplicaPatience {
+				if elapse(late); late > recovery.ReplicaTimeout {
 					require.Less(t, countPatiently(s, specimenQueues[0]), 80, "consumers go on without the replica")
 				}
-				if up.Store(true); late > recovery.ReplicaPatience {
+				if up.Store(true); late > recovery.ReplicaTimeout {
 					elapse(2 * recovery.MaxRestoreDelay)
 				}
 				for _, k := range specimenQueues[:3] {
@@ -265,7 +265,7 @@ func TestDamagedCopyOfAMissingLogFileEndsTheWait(t *testing.T) {
 		defer time.AfterFunc(10*time.Minute, func() { up.Store(false) }).Stop() // or a failure would never end
 		began := time.Now()
 		countPatiently(s, specimenQueues[0])
-		require.Less(t, time.Since(began), 2*recovery.ReplicaPatience)
+		require.Less(t, time.Since(began), 2*recovery.ReplicaTimeout)
 	})
 }
 

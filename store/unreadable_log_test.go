@@ -83,7 +83,7 @@ func (d *badDisk) requireWaits(t *testing.T, s *MessageStore) {
 				require.Equal(t, m.QueueOffset, res.NextOffset, res.Status)
 			}
 		}
-		elapse(2 * recovery.ReplicaPatience)
+		elapse(2 * recovery.ReplicaTimeout)
 	}
 }
 

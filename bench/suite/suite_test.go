@@ -26,8 +26,8 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// patience is in ms how long requests of the tests may wait in a broker: how busy the machine is decides none of them.
-const patience = "600000"
+// waitLimit is in ms how long requests of the tests may wait in a broker: how busy the machine is decides none of them.
+const waitLimit = "600000"
 
 // start starts a system that takes all that is sent to it, however long it has waited.
 func start(t *testing.T, options ...skylarktest.Option) *skylarktest.System {
@@ -35,7 +35,7 @@ func start(t *testing.T, options ...skylarktest.Option) *skylarktest.System {
 	for _, key := range []string{"waitTimeMillsInSendQueue", "waitTimeMillsInPullQueue", "waitTimeMillsInHeartbeatQueue",
 		"waitTimeMillsInTransactionQueue", "waitTimeMillsInAckQueue", "waitTimeMillsInAdminBrokerQueue",
 		"osPageCacheBusyTimeOutMills"} {
-		options = append(options, skylarktest.WithProperty(key, patience))
+		options = append(options, skylarktest.WithProperty(key, waitLimit))
 	}
 	return skylarktest.Start(t, options...)
 }

@@ -30,8 +30,8 @@ const (
 	lookPause = 300 * time.Millisecond
 	// slowAnswer is how long the leader may take to answer before the others are asked whether it still leads.
 	slowAnswer = 150 * time.Millisecond
-	// lookPatience is how long a new broker finds no leader before it says why.
-	lookPatience = 10 * time.Second
+	// lookTimeout is how long a new broker finds no leader before it says why.
+	lookTimeout = 10 * time.Second
 	// stepPause is after a step that failed (Java: 5 s, 1 s at random).
 	stepPause = 500 * time.Millisecond
 	// electPause is between two tries to get a master while there is none.
@@ -567,7 +567,7 @@ func (m *Manager) fromLeader(a *Answer) bool {
 
 // noLeaderAt logs why a look has failed, if no leader was ever found.
 func (m *Manager) noLeaderAt(addr string, a *Answer) {
-	if m.led || m.now.Sub(m.since) < lookPatience {
+	if m.led || m.now.Sub(m.since) < lookTimeout {
 		return
 	}
 	cause := "it knows of no leader"

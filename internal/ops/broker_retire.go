@@ -27,8 +27,8 @@ type RetireArgs struct {
 type retiring struct {
 	s *Session
 	*RetireArgs
-	plan            *Plan
-	grace, patience time.Duration
+	plan             *Plan
+	grace, waitLimit time.Duration
 	// java is set for a master that knows only Java's requests.
 	java   bool
 	others []*holdings
@@ -61,7 +61,7 @@ var errUndone = finalError{errors.New("the retirement was undone, or a new maste
 // RetireBroker empties a replica group. The brokers keep how far it has come, so it can be repeated.
 func (s *Session) RetireBroker(ctx context.Context, a *RetireArgs) (*Plan, error) {
 	grace, graceErr := parseSpan("grace", a.Grace)
-	patience, waitErr := parseSpan("wait", a.Wait)
+	waitLimit, waitErr := parseSpan("wait", a.Wait)
 	replicas, err := s.replicasOf(ctx, a.Name)
 	if err = cmp.Or(graceErr, waitErr, err); err != nil {
 		return nil, err
@@ -70,7 +70,7 @@ func (s *Session) RetireBroker(ctx context.Context, a *RetireArgs) (*Plan, error
 	if err != nil {
 		return nil, err
 	}
-	run := &retiring{s: s, RetireArgs: a, plan: &Plan{}, grace: grace, patience: patience, java: state == nil,
+	run := &retiring{s: s, RetireArgs: a, plan: &Plan{}, grace: grace, waitLimit: waitLimit, java: state == nil,
 		broadcasts: broadcastGroups{}}
 	if a.Undo {
 		if settings, err := s.BrokerSettings(ctx, replicas[0]); err == nil && !run.java && !permitsSends(settings) {
@@ -198,7 +198,7 @@ func (run *retiring) add(action, note string, try func(context.Context, *look) e
 				said = err.Error()
 				run.plan.waitsFor(said)
 			}
-			if waited >= run.patience || !Wait(ctx, min(lookInterval/10+waited/4, 2*lookInterval)) {
+			if waited >= run.waitLimit || !Wait(ctx, min(lookInterval/10+waited/4, 2*lookInterval)) {
 				return "", errorf("not finished: %v; repeat the command to go on", err)
 			}
 		}

@@ -34,15 +34,15 @@ type PromoteArgs struct {
 type promotion struct {
 	s *Session
 	*PromoteArgs
-	patience, ackWait time.Duration
-	parts             []Answer[*insight.Mirror] // of the last look
-	complete          int64                     // see completeUntil
+	waitLimit, ackWait time.Duration
+	parts              []Answer[*insight.Mirror] // of the last look
+	complete           int64                     // see completeUntil
 }
 
 // PromoteMirror moves the producers of mirrored topics here. It can be repeated.
 func (s *Session) PromoteMirror(ctx context.Context, a *PromoteArgs) (_ *Plan, err error) {
 	run := &promotion{s: s, PromoteArgs: a}
-	if run.patience, err = time.ParseDuration(a.Wait); err != nil || run.patience <= 0 {
+	if run.waitLimit, err = time.ParseDuration(a.Wait); err != nil || run.waitLimit <= 0 {
 		return nil, Invalidf("wait %q is not a time such as 5m", a.Wait)
 	}
 	if run.ackWait, err = time.ParseDuration(cmp.Or(a.AckWait, "30s")); err != nil || run.ackWait < time.Second {
@@ -205,7 +205,7 @@ func (run *promotion) begin(ctx context.Context) (string, error) {
 
 // await looks at the mirror until ready has no objection for any broker. It outlasts a failover.
 func (run *promotion) await(ctx context.Context, ready func(*insight.Mirror) error) error {
-	for deadline := time.Now().Add(run.patience); ; {
+	for deadline := time.Now().Add(run.waitLimit); ; {
 		parts, err := run.s.fork().mirrorParts(ctx, run.Mirror, run.Force)
 		if parts = run.chosenParts(parts); err == nil && len(parts) < len(run.parts) {
 			err = errors.New("a broker does not answer")

@@ -106,8 +106,8 @@ func (run *promotion) planSwitch(ctx context.Context, all []Answer[*insight.Mirr
 			len(stragglers), stragglers[0].ClientID, stragglers[0].Group)
 	}
 	for i, r := range parts {
-		one := &promotion{s: run.s, PromoteArgs: new(*run.PromoteArgs), patience: run.patience + run.ackWait, ackWait: run.ackWait,
-			parts: parts[i : i+1]}
+		one := &promotion{s: run.s, PromoteArgs: new(*run.PromoteArgs), waitLimit: run.waitLimit + run.ackWait,
+			ackWait: run.ackWait, parts: parts[i : i+1]}
 		one.Brokers = []string{r.Broker.Name}
 		if r.Value.HidesPops && r.Value.Spec.PopHoldMillis > 0 {
 			p.Destructive = true

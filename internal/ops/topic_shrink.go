@@ -21,8 +21,8 @@ type shrink struct {
 	before, after codec.CreateTopicRequestHeader
 	broadcasts    broadcastGroups
 	abandon       abandoned
-	// patience is how long the unread messages may stay as many.
-	patience time.Duration
+	// waitLimit is how long the unread messages may stay as many.
+	waitLimit time.Duration
 }
 
 // unread is what the groups have left in the queues that go.
@@ -50,8 +50,8 @@ func (sh *shrink) plan(ctx context.Context, p *Plan, action string, drain bool) 
 	sh.s.warnf("with fewer queues, the keys of %s move and can be consumed out of order once; let its mirrors "+
 		"catch up first", sh.after.Topic)
 	// The drain also opens the queues that were only written, which consumers find with their next route.
-	if sh.patience = commitDelay; sh.before.WriteQueueNums > sh.before.ReadQueueNums {
-		sh.before.ReadQueueNums, sh.patience = sh.before.WriteQueueNums, commitDelay+routeTime
+	if sh.waitLimit = commitDelay; sh.before.WriteQueueNums > sh.before.ReadQueueNums {
+		sh.before.ReadQueueNums, sh.waitLimit = sh.before.WriteQueueNums, commitDelay+routeTime
 	}
 	left, err := sh.unread(ctx)
 	if !drain {
@@ -300,7 +300,7 @@ func (sh *shrink) awaitDrained(ctx context.Context, p *Plan) ([]int64, error) {
 		}
 		if left.messages == 0 && time.Since(moved) > 4*commitDelay {
 			return nil, errorf("the broadcasting consumers of %s keep reconnecting; repeat the change", sh.after.Topic)
-		} else if left.messages > 0 && time.Since(moved) > sh.patience {
+		} else if left.messages > 0 && time.Since(moved) > sh.waitLimit {
 			return nil, errorf("topic %s has %s. Producers leave those queues, which are still read; repeat the change "+
 				"when the groups have caught up, or use topic update with --abandon GROUP or --no-drain",
 				sh.after.Topic, left.phrase())

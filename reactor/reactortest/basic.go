@@ -109,7 +109,7 @@ func testPipelining(t *testing.T, h Harness) {
 		})
 		wg.Go(func() {
 			for i := range n {
-				header, body, err := c.tryReceive(patience)
+				header, body, err := c.tryReceive(waitLimit)
 				want := fmt.Sprintf("echo %d", i)
 				if err != nil || header != want || !bytes.Equal(body, pattern(i, (i*37+k)%3000)) {
 					t.Errorf("answer %d: %q, %d bytes, %v", i, header, len(body), err)

@@ -28,7 +28,7 @@ type client struct {
 
 func (c *client) write(p []byte) {
 	c.t.Helper()
-	_ = c.nc.SetWriteDeadline(time.Now().Add(patience))
+	_ = c.nc.SetWriteDeadline(time.Now().Add(waitLimit))
 	_, err := c.nc.Write(p)
 	require.NoError(c.t, err)
 }
@@ -41,7 +41,7 @@ func (c *client) send(header string, body []byte) {
 // receive reads one frame.
 func (c *client) receive() (header string, body []byte) {
 	c.t.Helper()
-	header, body, err := c.tryReceive(patience)
+	header, body, err := c.tryReceive(waitLimit)
 	require.NoError(c.t, err)
 	return header, body
 }
@@ -77,7 +77,7 @@ func (c *client) call(header string, body []byte) (string, []byte) {
 func (c *client) expectEnd() {
 	c.t.Helper()
 	for {
-		_, _, err := c.tryReceive(patience)
+		_, _, err := c.tryReceive(waitLimit)
 		if err != nil {
 			require.False(c.t, errors.Is(err, os.ErrDeadlineExceeded), "the server did not close")
 			return

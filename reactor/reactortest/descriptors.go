@@ -83,7 +83,7 @@ func testNoDescriptors(t *testing.T, h Harness) {
 	}
 	addr, usage, wait := startStarving(t)
 	dial := func() *client {
-		nc, err := net.DialTimeout("tcp", addr, patience)
+		nc, err := net.DialTimeout("tcp", addr, waitLimit)
 		require.NoError(t, err)
 		t.Cleanup(func() { _ = nc.Close() })
 		return &client{t: t, nc: nc}
@@ -93,7 +93,7 @@ func testNoDescriptors(t *testing.T, h Harness) {
 	for range 2 * fewDescriptors {
 		c := dial()
 		c.send("echo", nil)
-		if _, _, err := c.tryReceive(patience); err != nil {
+		if _, _, err := c.tryReceive(waitLimit); err != nil {
 			break // sent away
 		}
 		in = append(in, c)
@@ -101,13 +101,13 @@ func testNoDescriptors(t *testing.T, h Harness) {
 	require.NotEmpty(t, in)
 	require.Less(t, len(in), 2*fewDescriptors)
 	cpuBefore, open := usage()
-	for end := time.Now().Add(patience); open != len(in); cpuBefore, open = usage() {
+	for end := time.Now().Add(waitLimit); open != len(in); cpuBefore, open = usage() {
 		require.True(t, time.Now().Before(end), "%d connections are open, %d were served", open, len(in))
 		runtime.Gosched() // the one that was sent away is counted until its close is through
 	}
 	began := time.Now()
 	for range 30 {
-		dial().expectEnd() // within patience
+		dial().expectEnd() // within waitLimit
 	}
 	for time.Since(began) < 2*time.Second {
 		dial().expectEnd()
@@ -126,7 +126,7 @@ func testNoDescriptors(t *testing.T, h Harness) {
 		c := dial()
 		defer c.nc.Close()
 		_, _ = c.nc.Write(appendFrame(nil, "echo", nil))
-		_, _, err := c.tryReceive(patience)
+		_, _, err := c.tryReceive(waitLimit)
 		return err == nil
 	}, "it accepts again")
 	require.NoError(t, wait())

@@ -17,8 +17,8 @@ import (
 	"skylark/reactor"
 )
 
-// patience is how long a test waits for what must happen.
-const patience = 20 * time.Second
+// waitLimit is how long a test waits for what must happen.
+const waitLimit = 20 * time.Second
 
 // Harness is an engine under test.
 type Harness struct {
@@ -146,7 +146,7 @@ func start(t *testing.T, h Harness, o reactor.Options) *rig {
 
 func (r *rig) stop() {
 	r.t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), waitLimit)
 	defer cancel()
 	require.NoError(r.t, r.engine.Stop(ctx))
 	require.Zero(r.t, r.engine.Connections())
@@ -169,7 +169,7 @@ func dialEngine(h Harness, e reactor.Engine) (net.Conn, error) {
 	if h.Dial != nil {
 		return h.Dial(e)
 	}
-	return net.DialTimeout("tcp", e.Addrs()[0].String(), patience)
+	return net.DialTimeout("tcp", e.Addrs()[0].String(), waitLimit)
 }
 
 // closed waits for the next OnClose and returns its reason.
@@ -178,13 +178,13 @@ func (r *rig) closed() error {
 	return receive(r.t, r.server.closes, "OnClose")
 }
 
-// receive waits for a value with patience.
+// receive waits for a value, at most for waitLimit.
 func receive[T any](t *testing.T, ch <-chan T, what string) T {
 	t.Helper()
 	select {
 	case v := <-ch:
 		return v
-	case <-time.After(patience):
+	case <-time.After(waitLimit):
 		require.FailNow(t, "nothing came", what)
 	}
 	panic("unreachable")
@@ -193,7 +193,7 @@ func receive[T any](t *testing.T, ch <-chan T, what string) T {
 // eventually waits until cond holds.
 func eventually(t *testing.T, cond func() bool, what string) {
 	t.Helper()
-	require.Eventually(t, cond, patience, time.Millisecond, what)
+	require.Eventually(t, cond, waitLimit, time.Millisecond, what)
 }
 
 func (r *rig) logged(text string) bool { return strings.Contains(r.log.String(), text) }

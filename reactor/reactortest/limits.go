@@ -39,7 +39,7 @@ func testMaxConnections(t *testing.T, h Harness) {
 
 func testIdle(t *testing.T, h Harness) {
 	for limit := 400 * time.Millisecond; !checkIdle(t, h, limit); limit *= 2 {
-		require.Less(t, limit, patience, "the engine does not answer in time")
+		require.Less(t, limit, waitLimit, "the engine does not answer in time")
 	}
 }
 
@@ -63,9 +63,9 @@ func checkIdle(t *testing.T, h Harness, limit time.Duration) bool {
 		done = took > 0 && r.engine.Connections() == 2
 		round := time.Now()
 		_, errCall := busy.nc.Write(appendFrame(nil, "echo", nil))
-		_, _, errEcho := busy.tryReceive(patience)
+		_, _, errEcho := busy.tryReceive(waitLimit)
 		errPush := heard.Send(appendFrame(nil, "push", nil))
-		_, _, errHear := hearing.tryReceive(patience)
+		_, _, errHear := hearing.tryReceive(waitLimit)
 		if time.Since(previous) > limit/2 {
 			return false
 		}
@@ -126,7 +126,7 @@ func testMalformed(t *testing.T, h Harness) {
 				failed <- err
 				return
 			}
-			if _, _, err := healthy.tryReceive(patience); err != nil {
+			if _, _, err := healthy.tryReceive(waitLimit); err != nil {
 				failed <- err
 				return
 			}

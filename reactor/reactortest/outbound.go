@@ -222,7 +222,7 @@ func testSlowReaderIsClosed(t *testing.T, h Harness) {
 		callBegan := time.Now()
 		other.call("echo", nil)
 		worst = max(worst, time.Since(callBegan))
-		require.Less(t, time.Since(began), patience)
+		require.Less(t, time.Since(began), waitLimit)
 	}
 	require.ErrorIs(t, r.closed(), reactor.ErrSlowReader)
 	require.GreaterOrEqual(t, time.Since(began), limit)
@@ -246,7 +246,7 @@ func testSlowReaderKeepsSending(t *testing.T, h Harness) {
 	eventually(t, func() bool { return sc.PendingBytes() > 64<<10 || len(r.server.closes) > 0 }, "it is paused")
 	served := r.server.frames.Load()
 	junk := bytes.Repeat(appendFrame(nil, "quiet", make([]byte, 1000)), 50)
-	_ = c.nc.SetWriteDeadline(time.Now().Add(patience))
+	_ = c.nc.SetWriteDeadline(time.Now().Add(waitLimit))
 	var err error
 	for sent := 0; err == nil && sent < 1<<30; sent += len(junk) {
 		_, err = c.nc.Write(junk)

@@ -83,9 +83,9 @@ func startEngine(tb testing.TB, h reactor.Handler, o reactor.Options) *Engine {
 }
 
 func dial(tb testing.TB, e *Engine) *net.TCPConn {
-	nc, err := net.DialTimeout("tcp", e.Addrs()[0].String(), patience)
+	nc, err := net.DialTimeout("tcp", e.Addrs()[0].String(), waitLimit)
 	require.NoError(tb, err)
-	require.NoError(tb, nc.SetDeadline(time.Now().Add(5*patience)))
+	require.NoError(tb, nc.SetDeadline(time.Now().Add(5*waitLimit)))
 	tb.Cleanup(func() { _ = nc.Close() })
 	return nc.(*net.TCPConn)
 }
@@ -130,7 +130,7 @@ func TestMoreSlowReadersThanSends(t *testing.T) {
 		require.NoError(t, err)
 		ncs = append(ncs, nc)
 	}
-	require.Eventually(t, func() bool { return pending(e) >= clients }, patience, tick)
+	require.Eventually(t, func() bool { return pending(e) >= clients }, waitLimit, tick)
 	answer := make([]byte, len(h.mapped)+9)
 	for i, nc := range ncs {
 		if i%4 == 0 {
@@ -180,7 +180,7 @@ func TestBalance(t *testing.T) {
 		}
 		return all
 	}
-	require.Eventually(t, func() bool { return loads() == [3]int32{10, 10, 10} }, patience, tick)
+	require.Eventually(t, func() bool { return loads() == [3]int32{10, 10, 10} }, waitLimit, tick)
 	gone := map[*loop]int{}
 	byAddr := map[string]*conn{}
 	for _, c := range e.members() {
@@ -193,11 +193,11 @@ func TestBalance(t *testing.T) {
 			require.NoError(t, nc.Close())
 		}
 	}
-	require.Eventually(t, func() bool { return loads() == [3]int32{0, 5, 10} }, patience, tick)
+	require.Eventually(t, func() bool { return loads() == [3]int32{0, 5, 10} }, waitLimit, tick)
 	for range 15 {
 		dial(t, e)
 	}
-	require.Eventually(t, func() bool { return loads() == [3]int32{10, 10, 10} }, patience, tick)
+	require.Eventually(t, func() bool { return loads() == [3]int32{10, 10, 10} }, waitLimit, tick)
 }
 
 // connectsEnv is how many connections TestManyConnects makes: a million takes some minutes.
@@ -250,7 +250,7 @@ func TestManyConnects(t *testing.T) {
 			})
 		}
 		wg.Wait()
-		require.Eventually(t, func() bool { return e.Connections() == 0 }, patience, tick)
+		require.Eventually(t, func() bool { return e.Connections() == 0 }, waitLimit, tick)
 		h.refs.Wait()
 	}
 	run(1000)
@@ -260,9 +260,9 @@ func TestManyConnects(t *testing.T) {
 	run(n)
 	runtime.GC()
 	t.Logf("%d connections in %v; resident %d KiB before, %d after", n, time.Since(began), resident, residentKiB(t))
-	require.Eventually(t, func() bool { return descriptors(t) <= fds }, patience, tick)
+	require.Eventually(t, func() bool { return descriptors(t) <= fds }, waitLimit, tick)
 	// Eventually itself has one
-	require.Eventually(t, func() bool { return runtime.NumGoroutine() <= routines+1 }, patience, tick)
+	require.Eventually(t, func() bool { return runtime.NumGoroutine() <= routines+1 }, waitLimit, tick)
 	require.Less(t, residentKiB(t), resident+(16<<10))
 	for _, lp := range e.loops {
 		require.Zero(t, lp.load.Load())

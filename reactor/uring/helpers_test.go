@@ -4,8 +4,8 @@ package uring
 
 import "time"
 
-// patience is how long a test waits for what must happen, looking every tick.
+// waitLimit is how long a test waits for what must happen, looking every tick.
 const (
-	patience = 20 * time.Second
-	tick     = time.Millisecond
+	waitLimit = 20 * time.Second
+	tick      = time.Millisecond
 )

@@ -19,7 +19,7 @@ func TestProbe(t *testing.T) {
 	for range 3 {
 		require.NoError(t, Probe())
 	}
-	require.Eventually(t, func() bool { return descriptors(t) <= before }, patience, tick)
+	require.Eventually(t, func() bool { return descriptors(t) <= before }, waitLimit, tick)
 }
 
 // TestProbeFailsClean: what fails in the middle is an error, and leaves nothing open.

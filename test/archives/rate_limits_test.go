@@ -28,7 +28,7 @@ func TestRateLimitsGoToJavaAndBack(t *testing.T) {
 	require.NoError(t, os.WriteFile(n.dir+"/conf/broker.conf", rig.Properties(secure), 0o600))
 	logIn := func(user string) {
 		require.NoError(t, n.Client.Close())
-		n.Client = client.New(client.Options{CallTimeout: patience,
+		n.Client = client.New(client.Options{CallTimeout: waitLimit,
 			Credentials: client.Credentials{AccessKey: user, SecretKey: user + "-secret"}})
 	}
 	logIn("root")

@@ -29,7 +29,7 @@ import (
 
 const (
 	user, password, bucketName = "tester", "tester-password", "tier"
-	patience, tick             = 2 * time.Minute, 50 * time.Millisecond
+	waitLimit, tick            = 2 * time.Minute, 50 * time.Millisecond
 	logFileBytes               = 1 << 20
 )
 
@@ -69,7 +69,7 @@ func tierAt(addr string) map[string]string {
 
 func await(t testing.TB, done func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(patience); !done(); <-time.After(tick) {
+	for deadline := time.Now().Add(waitLimit); !done(); <-time.After(tick) {
 		require.True(t, time.Now().Before(deadline), "waited in vain")
 	}
 }
@@ -84,7 +84,7 @@ type node struct {
 }
 
 func newNode(t testing.TB, settings ...map[string]string) *node {
-	n := &node{Cluster: rig.New(t, client.Options{CallTimeout: patience}), dir: t.TempDir(), port: freePort(t, -2, 1)}
+	n := &node{Cluster: rig.New(t, client.Options{CallTimeout: waitLimit}), dir: t.TempDir(), port: freePort(t, -2, 1)}
 	n.addr = rig.Local(n.port)
 	n.settings = map[string]string{"brokerName": "broker-a", "brokerIP1": "127.0.0.1", "bindAddress": "127.0.0.1",
 		"listenPort": fmt.Sprint(n.port), "storePathRootDir": n.dir + "/store", "storePathCommitLog": n.dir + "/log1",

@@ -73,7 +73,7 @@ func startLink(t *testing.T, to server) *link {
 func TestBucket(t *testing.T) {
 	l, ctx := startLink(t, startServer(t)), t.Context()
 	remote := objstore.Remote{Endpoint: "http://" + l.addr, Bucket: bucketName, Prefix: "p", AccessKey: user,
-		SecretKey: password, Timeout: patience}
+		SecretKey: password, Timeout: waitLimit}
 	b, err := s3.Open(remote)
 	require.NoError(t, err)
 	const name = "%RETRY%g+a|b/0/x"

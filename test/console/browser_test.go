@@ -21,7 +21,7 @@ type browser struct {
 
 // browse opens the console. A script error, or anything that the content security policy blocks, fails the test.
 func browse(t *testing.T, url string) *browser {
-	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.DisableGPU, chromedp.WSURLReadTimeout(patience),
+	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.DisableGPU, chromedp.WSURLReadTimeout(waitLimit),
 		chromedp.Flag("disable-component-update", true), chromedp.Flag("accept-lang", "en-US"),
 		chromedp.Flag("host-resolver-rules", "MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"))
 	if path := os.Getenv("CHROMIUM"); path != "" {

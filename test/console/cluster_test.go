@@ -17,11 +17,11 @@ import (
 	"skylark/test/internal/rig"
 )
 
-const patience = 2 * time.Minute
+const waitLimit = 2 * time.Minute
 
 func eventually(t testing.TB, check func(*assert.CollectT)) {
 	t.Helper()
-	require.EventuallyWithT(t, check, patience, 50*time.Millisecond)
+	require.EventuallyWithT(t, check, waitLimit, 50*time.Millisecond)
 }
 
 // freePorts returns the first of six.

@@ -38,7 +38,7 @@ func (c *site) consume(group, topic, tag string, handle handler, options ...cons
 // produce sends one message to a topic and returns its id. It then sends 50 a second to another until the test ends.
 func (c *site) produce(once, steadily string) (id string) {
 	p, err := rocketmq.NewProducer(producer.WithNameServer([]string{c.Namesrv}), producer.WithGroupName("shop"),
-		producer.WithSendMsgTimeout(patience))
+		producer.WithSendMsgTimeout(waitLimit))
 	require.NoError(c, err)
 	require.NoError(c, p.Start())
 	send := func(topic string) (*primitive.SendResult, error) {

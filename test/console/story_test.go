@@ -31,7 +31,7 @@ func TestStoryAndClients(t *testing.T) {
 	}
 	trace := &primitive.TraceConfig{TraceTopic: "traces", Access: primitive.Local, NamesrvAddrs: []string{c.Namesrv}}
 	p, err := rocketmq.NewProducer(producer.WithNameServer([]string{c.Namesrv}), producer.WithGroupName("depot"),
-		producer.WithInstanceName("depot"), producer.WithSendMsgTimeout(patience), producer.WithTrace(trace))
+		producer.WithInstanceName("depot"), producer.WithSendMsgTimeout(waitLimit), producer.WithTrace(trace))
 	require.NoError(t, err)
 	require.NoError(t, p.Start())
 	t.Cleanup(func() { _ = p.Shutdown() })

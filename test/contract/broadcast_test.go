@@ -39,7 +39,7 @@ func (c *cell) listen() {
 			filter = (&message{}).tag()
 		}
 		if l.reconnects {
-			via = client.New(client.Options{CallTimeout: patience, Log: quiet})
+			via = client.New(client.Options{CallTimeout: waitLimit, Log: quiet})
 			defer via.Close()
 		}
 		c.greet(via, fmt.Sprint("listener-", l.reconnects), filter, "CONSUME_FROM_FIRST_OFFSET")
@@ -81,7 +81,7 @@ func (c *cell) greet(via *client.Client, id, filter string, from body.ConsumeFro
 
 // newClient returns a client with connections of its own.
 func (c *cell) newClient() *client.Client {
-	via := client.New(client.Options{CallTimeout: patience, Log: quiet})
+	via := client.New(client.Options{CallTimeout: waitLimit, Log: quiet})
 	c.t.Cleanup(func() { require.NoError(c.t, via.Close()) })
 	return via
 }

@@ -38,7 +38,7 @@ func (s *sdk) connect() {
 			addr = s.sys.grpcAddr(broker)
 		}
 		c, err := grpcclient.New(grpcclient.Options{Addr: addr, Topic: s.topic, Group: s.group, Language: language,
-			Timeout: patience})
+			Timeout: waitLimit})
 		require.NoError(s.t, err)
 		s.sys.t.Cleanup(c.Close) // it outlives its proxy, which would otherwise release the messages
 		if s.clients[broker] = c; s.kind.name == "lite" {

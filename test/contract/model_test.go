@@ -222,7 +222,7 @@ func (c *cell) drain() {
 		if c.work(got); len(got) > 0 {
 			progress = time.Now()
 		}
-		require.Less(c.t, time.Since(progress), patience, "undelivered: %+v; dead letters: %v of %v", c.open(), c.deadLetters(),
+		require.Less(c.t, time.Since(progress), waitLimit, "undelivered: %+v; dead letters: %v of %v", c.open(), c.deadLetters(),
 			c.wantedDead())
 	}
 	require.Empty(c.t, c.receive(32))

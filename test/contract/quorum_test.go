@@ -59,7 +59,7 @@ type replica struct {
 
 func newQuorum(s *system) *quorum {
 	q := &quorum{system: s, controller: rig.Local(rig.FreePort(s.t))}
-	q.cluster = rig.New(s.t, client.Options{CallTimeout: patience, Log: quiet})
+	q.cluster = rig.New(s.t, client.Options{CallTimeout: waitLimit, Log: quiet})
 	c, err := controller.New(controller.Options{Log: quiet, Config: load(config.NewControllerSet(), s.dir+"/c", fmt.Sprintf(
 		`controllerDLegerGroup=g controllerDLegerSelfId=n controllerDLegerPeers=n-%s controllerStorePath=%s/c
 		bindAddress=127.0.0.1`, q.controller, s.dir))})
@@ -114,7 +114,7 @@ func (q *quorum) start(settings string) {
 
 // awaitMaster waits until the controller and the name server name a master that can confirm a change.
 func (q *quorum) awaitMaster(inSync int) {
-	q.cluster.AwaitWithin(patience, "a master that serves", func() bool {
+	q.cluster.AwaitWithin(waitLimit, "a master that serves", func() bool {
 		info := q.cluster.Replicas(q.controller, "a")
 		if info == nil || len(info.InSyncReplicas) < inSync {
 			return false

@@ -204,7 +204,7 @@ func liteTopics() (names []string) {
 func (p popper) receive(broker, attemptID string, most int) (got []delivery) {
 	req := protocol.NewRequest(codec.ReqPopMessage, &codec.PopMessageRequestHeader{ConsumerGroup: p.group, Topic: p.topic,
 		QueueID: -1, MaxMsgNums: int32(most), InvisibleTime: invisibleTime.Milliseconds(), PollTime: pollTime.Milliseconds(),
-		BornTime: time.Now().Add(patience).UnixMilli(), Order: p.kind.ordered, AttemptID: attemptID, Exp: p.filter,
+		BornTime: time.Now().Add(waitLimit).UnixMilli(), Order: p.kind.ordered, AttemptID: attemptID, Exp: p.filter,
 		ExpType: "TAG"})
 	if p.startsAtEnd {
 		req.SetInt("initMode", codec.ConsumeInitModeMax)

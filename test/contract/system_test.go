@@ -23,7 +23,7 @@ import (
 )
 
 const (
-	patience = time.Minute
+	waitLimit = time.Minute
 
 	brokerSettings = `brokerIP1=127.0.0.1 mappedFileSizeCommitLog=33554432 maxHashSlotNum=100 maxIndexNum=40000
 		mappedFileSizeConsumeQueue=60000 mapperFileSizeBatchConsumeQueue=46000 mappedFileSizeTimerLog=1048576
@@ -89,7 +89,7 @@ func newSystem(t *testing.T, settings string, replicated bool) *system {
 
 func (s *system) start(settings string) {
 	t := s.t
-	s.client = client.New(client.Options{CallTimeout: patience, Log: quiet})
+	s.client = client.New(client.Options{CallTimeout: waitLimit, Log: quiet})
 	for name := range s.ports {
 		if name == "a" && s.quorum != nil {
 			s.quorum.start(settings)
@@ -170,6 +170,6 @@ func (s *system) do(t *testing.T, broker string, code int, header, content any) 
 func await[T comparable](t *testing.T, what string, want T, look func() T) {
 	t.Helper()
 	var got T
-	err := rig.Poll(patience, func() bool { got = look(); return got == want })
+	err := rig.Poll(waitLimit, func() bool { got = look(); return got == want })
 	require.NoError(t, err, "%s is %v, want %v", what, got, want)
 }

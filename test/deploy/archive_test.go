@@ -24,7 +24,7 @@ func (s *site) tryQuickStart(dir string) {
 	broker := s.start("env", shell+"mqbroker -n localhost:%d --enable-proxy brokerIP1=127.0.0.1 bindAddress=127.0.0.1 "+
 		"listenPort=%d grpcServerPort=%d remotingListenPort=0"+smallBroker, namesrv, s.port(), s.port())
 	ready := regexp.MustCompile(`(?s)The broker\[.*boot success.*rocketmq-proxy startup successfully`)
-	require.Eventually(s.t, func() bool { return ready.MatchString(broker.Tail()) }, patience, 20*time.Millisecond)
+	require.Eventually(s.t, func() bool { return ready.MatchString(broker.Tail()) }, waitLimit, 20*time.Millisecond)
 
 	out, err := exec.Command("sh", s.dir+"/other installation/bin/mqshutdown", "broker").Output()
 	require.Error(s.t, err)
@@ -38,10 +38,10 @@ func (s *site) tryQuickStart(dir string) {
 	require.Contains(s.t, s.output("cat", s.dir+"/logs/rocketmqlogs/namesrv.log"), "The Name Server boot success")
 	s.sendAndReceive(dir+"/bin/skylark", rig.Local(namesrv))
 	require.Contains(s.t, s.output("sh", dir+"/bin/mqshutdown", "broker"), fmt.Sprintf("mqbroker(%d) OK", broker.Pid()))
-	require.Eventually(s.t, func() bool { return broker.Ended() != nil }, patience, 20*time.Millisecond)
+	require.Eventually(s.t, func() bool { return broker.Ended() != nil }, waitLimit, 20*time.Millisecond)
 	require.NoError(s.t, names.Ended())
 	s.output("sh", dir+"/bin/mqshutdown", "namesrv")
-	require.Eventually(s.t, func() bool { return names.Ended() != nil }, patience, 20*time.Millisecond)
+	require.Eventually(s.t, func() bool { return names.Ended() != nil }, waitLimit, 20*time.Millisecond)
 
 	for file := range strings.FieldsSeq(s.output("find", dir+"/conf", "-type", "f")) {
 		server := regexp.MustCompile(`broker|controller|proxy`).FindString(filepath.Base(file))

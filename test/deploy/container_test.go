@@ -106,7 +106,7 @@ func (im *image) run(sv service) *container {
 func (c *container) awaitLog(pattern string) *container {
 	c.t.Helper()
 	require.Eventually(c.t, func() bool { return c.Ended() != nil || regexp.MustCompile(pattern).MatchString(c.Tail()) },
-		patience, 10*time.Millisecond, pattern)
+		waitLimit, 10*time.Millisecond, pattern)
 	require.NoError(c.t, c.Ended())
 	return c
 }
@@ -122,6 +122,6 @@ func (c *container) awaitHealthy(command ...string) {
 	c.t.Helper()
 	require.Eventually(c.t, func() bool {
 		return c.Ended() != nil || exec.Command("runc", append([]string{"exec", c.id}, command...)...).Run() == nil
-	}, patience, 20*time.Millisecond, "%q", command)
+	}, waitLimit, 20*time.Millisecond, "%q", command)
 	require.NoError(c.t, c.Ended())
 }

@@ -39,7 +39,7 @@ clusters: [{name: c, cluster: {server: "https://127.0.0.1:%d", certificate-autho
 users: [{name: u, user: {token: secret}}]`, port), 0o600))
 	s.t.Setenv("KUBECONFIG", s.dir+"/kubeconfig")
 	s.t.Setenv("KUBECACHEDIR", s.dir+"/cache")
-	require.Eventually(s.t, func() bool { return exec.Command("kubectl", "get", "--raw", "/readyz").Run() == nil }, 2*patience,
+	require.Eventually(s.t, func() bool { return exec.Command("kubectl", "get", "--raw", "/readyz").Run() == nil }, 2*waitLimit,
 		time.Second)
 }
 

@@ -19,7 +19,7 @@ import (
 	"skylark/test/internal/rig"
 )
 
-const patience = 90 * time.Second
+const waitLimit = 90 * time.Second
 
 // site runs processes on ports of their own.
 type site struct {
@@ -54,7 +54,7 @@ func (s *site) await(addr, path, pattern string) {
 		page, err := io.ReadAll(resp.Body)
 		require.NoError(c, err)
 		require.Regexp(c, pattern, string(page))
-	}, patience, 20*time.Millisecond, "%s", addr+path)
+	}, waitLimit, 20*time.Millisecond, "%s", addr+path)
 }
 
 // output runs a program outside the checkout, which must succeed.

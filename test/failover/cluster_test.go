@@ -223,7 +223,7 @@ func (c *cluster) end(servers []*server) {
 	}
 }
 
-// ask calls a server with a short patience.
+// ask calls a server with a short timeout.
 func (c *cluster) ask(addr string, code int, data string) (*codec.Command, error) {
 	req := codec.NewRequest(code)
 	if data != "" {

@@ -17,7 +17,7 @@ import (
 
 const (
 	grpcPort = 8081
-	// invisible is longer than callPatience, so an ack that succeeds has come in time.
+	// invisible is longer than callTimeout, so an ack that succeeds has come in time.
 	invisible = 5 * time.Second
 	// markerPrefix begins the key of a message whose first delivery is not acknowledged.
 	markerPrefix = "marker-"
@@ -42,7 +42,7 @@ func startGRPCLoad(t *testing.T, c *cluster, r *record) *grpcLoad {
 	require.NoError(t, err)
 	lib, err := javaoracle.SDKJars(c.ctx, work)
 	require.NoError(t, err)
-	startJVM(t, c, lib, "Receive", g.line, startProxy(t, c), topic, grpcGroup, fmt.Sprint(callPatience.Milliseconds()),
+	startJVM(t, c, lib, "Receive", g.line, startProxy(t, c), topic, grpcGroup, fmt.Sprint(callTimeout.Milliseconds()),
 		fmt.Sprint(invisible.Milliseconds()), markerPrefix)
 	c.AwaitWithin(readyTimeout, "the gRPC consumer starts", g.started.Load)
 	return g

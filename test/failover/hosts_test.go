@@ -184,10 +184,10 @@ func (c *cluster) connectAsAdministrator() {
 	conf := &tls.Config{Certificates: []tls.Certificate{cert}, RootCAs: x509.NewCertPool(),
 		ServerName: profile["tls-server-name"]}
 	require.True(c.t, conf.RootCAs.AppendCertsFromPEM([]byte(c.read(c.secureFile("ca.pem")))))
-	c.connect(client.Options{CallTimeout: javaPatience, TLS: conf,
+	c.connect(client.Options{CallTimeout: javaTimeout, TLS: conf,
 		Credentials: client.Credentials{AccessKey: profile["access-key"], SecretKey: profile["secret-key"]}})
 	c.ns = client.NewNameServers(c.Client, strings.Split(addrsOf(c.hosts, namesrvPort), ";"))
-	c.http = &http.Client{Timeout: callPatience, Transport: &http.Transport{TLSClientConfig: conf}}
+	c.http = &http.Client{Timeout: callTimeout, Transport: &http.Transport{TLSClientConfig: conf}}
 	c.t.Cleanup(c.http.CloseIdleConnections)
 }
 

@@ -84,8 +84,8 @@ func (j *javaLoad) pause() error {
 	case err := <-j.done:
 		j.done <- err
 		return fmt.Errorf("the Java clients ended: %w", err)
-	case <-time.After(javaPatience):
-		return fmt.Errorf("it took too long: a send of Java is under way for %v", javaPatience)
+	case <-time.After(javaTimeout):
+		return fmt.Errorf("it took too long: a send of Java is under way for %v", javaTimeout)
 	}
 }
 

@@ -21,8 +21,8 @@ import (
 	"skylark/internal/testkit/launch"
 )
 
-// javaPatience is how long a JVM may take to pause or stop: a Java producer tries three times, 3 s each.
-const javaPatience = 30 * time.Second
+// javaTimeout is how long a JVM may take to pause or stop: a Java producer tries three times, 3 s each.
+const javaTimeout = 30 * time.Second
 
 // noPerfData keeps a JVM from mapping a file in /tmp that is named by its pid. Tests that run side by side share pids.
 const noPerfData = "-XX:-UsePerfData"
@@ -100,7 +100,7 @@ func (j *jvm) stop() error {
 	select {
 	case err := <-j.done:
 		return err
-	case <-time.After(javaPatience):
+	case <-time.After(javaTimeout):
 		return j.cmd.Process.Kill()
 	}
 }

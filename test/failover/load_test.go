@@ -21,7 +21,7 @@ const (
 
 	lanes        = 4
 	laneInterval = 10 * time.Millisecond
-	callPatience = 3 * time.Second // as the timeout of a Java producer
+	callTimeout  = 3 * time.Second // as the timeout of a Java producer
 	retryPause   = 20 * time.Millisecond
 	routeTick    = 50 * time.Millisecond
 	commitEvery  = 200 * time.Millisecond
@@ -51,7 +51,7 @@ type target struct {
 func startLoad(c *cluster, r *record) *load {
 	ctx, cancel := context.WithCancel(context.Background())
 	l := &load{r: r, cancel: cancel}
-	o := client.Options{Dialer: client.DialerFunc(c.net.dialFrom(c.load)), CallTimeout: callPatience,
+	o := client.Options{Dialer: client.DialerFunc(c.net.dialFrom(c.load)), CallTimeout: callTimeout,
 		ConnectTimeout: time.Second}
 	if c.shape.secure {
 		o.TLS, o.Credentials = &tls.Config{InsecureSkipVerify: true}, application
@@ -131,7 +131,7 @@ func (l *load) produce(ctx context.Context, lane int) {
 
 func (l *load) send(key string, queue int32, data []byte) bool {
 	m := l.master.Load()
-	ctx, cancel := context.WithTimeout(m.ctx, callPatience)
+	ctx, cancel := context.WithTimeout(m.ctx, callTimeout)
 	defer cancel()
 	start := time.Now()
 	res, err := l.client.Send(ctx, m.addr, &codec.SendMessageHeader{ProducerGroup: []byte("P-go"), Topic: []byte(topic),
@@ -189,7 +189,7 @@ func (l *load) consume(ctx context.Context, queue int32) {
 		next = max(next, at)
 		if next != told && time.Since(last) >= commitEvery {
 			last = time.Now()
-			call, cancel := context.WithTimeout(m.ctx, callPatience)
+			call, cancel := context.WithTimeout(m.ctx, callTimeout)
 			if l.client.CommitOffset(call, m.addr, goGroup, topic, queue, codec.QueueOffset(next)) == nil {
 				told = next
 				l.r.committed(queue, next)
@@ -200,7 +200,7 @@ func (l *load) consume(ctx context.Context, queue int32) {
 }
 
 func (l *load) askProgress(m *target, queue int32) error {
-	ctx, cancel := context.WithTimeout(m.ctx, callPatience)
+	ctx, cancel := context.WithTimeout(m.ctx, callTimeout)
 	defer cancel()
 	got, err := l.client.ConsumerOffset(ctx, m.addr, goGroup, topic, queue)
 	if client.IsResponse(err, codec.RespQueryNotFound) {

@@ -206,7 +206,7 @@ func (s *session) haunt(f *fault, old *server) (end func()) {
 		defer close(done)
 		for seq := 0; wait(ctx, retryPause); seq++ {
 			key := fmt.Sprintf("old-%d-%d", s.rounds, seq)
-			call, cancel := context.WithTimeout(ctx, callPatience)
+			call, cancel := context.WithTimeout(ctx, callTimeout)
 			start := time.Now()
 			res, err := s.ours.client.Send(call, old.addr(), &codec.SendMessageHeader{ProducerGroup: []byte("P-old"),
 				Topic: []byte(topic), QueueID: int32(seq % queues)}, []byte(key+" "))

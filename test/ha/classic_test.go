@@ -57,13 +57,13 @@ func TestSyncMaster(t *testing.T) {
 			m := c.node(master, 0, append(props, "brokerRole=SYNC_MASTER")...).start()
 			require.Equal(t, codec.RespSlaveNotAvailable, m.send("T", 0, []byte("alone")))
 			s := c.node(slave, 1).start()
-			require.Eventually(t, func() bool { return m.send("T", 0, []byte("x")) == codec.RespSuccess }, patience, tick)
+			require.Eventually(t, func() bool { return m.send("T", 0, []byte("x")) == codec.RespSuccess }, waitLimit, tick)
 			for i := range 50 {
 				require.Equal(t, codec.RespSuccess, m.send("T", 0, []byte("both")), "message %d", i)
 			}
 			awaitSame(t, m, s)
 			s.stop()
-			require.Eventually(t, func() bool { return m.send("T", 0, []byte("y")) == codec.RespSlaveNotAvailable }, patience,
+			require.Eventually(t, func() bool { return m.send("T", 0, []byte("y")) == codec.RespSlaveNotAvailable }, waitLimit,
 				tick)
 		})
 	}

@@ -35,9 +35,9 @@ const (
 	java55 = javaoracle.Version55
 	ours   = rig.Skylark
 
-	patience = 60 * time.Second
-	tick     = 50 * time.Millisecond
-	fileSize = 1 << 20
+	waitLimit = 60 * time.Second
+	tick      = 50 * time.Millisecond
+	fileSize  = 1 << 20
 )
 
 // site is a name server of ours and the brokers of one group.
@@ -179,7 +179,7 @@ func awaitSame(t *testing.T, master, slave *node) {
 		end = master.maxOffset() // it grows by the state records that a master writes for a slave of ours
 		assert.Positive(c, end)
 		assert.Equal(c, end, slave.maxOffset())
-	}, patience, tick)
+	}, waitLimit, tick)
 	m, s := master.log(), slave.log()
 	require.NotEmpty(t, s)
 	for name, b := range s {
@@ -221,7 +221,7 @@ func awaitQueues(t *testing.T, master, slave *node, topic string) {
 	t.Helper()
 	for q := range int32(4) {
 		want := master.pull(topic, q)
-		require.Eventually(t, func() bool { return len(slave.pull(topic, q)) == len(want) }, patience, 10*tick)
+		require.Eventually(t, func() bool { return len(slave.pull(topic, q)) == len(want) }, waitLimit, 10*tick)
 		require.Equal(t, len(want), len(slave.pull(topic, q)))
 	}
 }

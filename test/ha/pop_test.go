@@ -91,7 +91,7 @@ func TestPopOnActingMaster(t *testing.T) {
 			require.Eventually(t, func() bool {
 				given = append(given, m.pop("T", invisible)...)
 				return len(given) == 3
-			}, patience, tick)
+			}, waitLimit, tick)
 			m.ack(given[0])
 			for _, text := range []string{"m3", "m4", "m5"} {
 				require.Equal(t, codec.RespSuccess, m.send("T", 0, []byte(text)))
@@ -102,7 +102,7 @@ func TestPopOnActingMaster(t *testing.T) {
 			}, 150*time.Second, 10*tick)
 			m.stop()
 			var rest []popped
-			require.Eventually(t, func() bool { rest = append(rest, s.pop("T", 8*time.Second)...); return len(rest) >= 3 }, patience,
+			require.Eventually(t, func() bool { rest = append(rest, s.pop("T", 8*time.Second)...); return len(rest) >= 3 }, waitLimit,
 				10*tick)
 			require.Equal(t, []string{"m3", "m4", "m5"}, texts(rest))
 			s.ack(rest[1])
@@ -115,7 +115,7 @@ func TestPopOnActingMaster(t *testing.T) {
 				return !slices.Contains(back, "m1") || !slices.Contains(back, "m2") || !slices.Contains(back, "m3") ||
 					!slices.Contains(back, "m5")
 			}
-			require.Eventually(t, func() bool { return !missing() }, 3*patience, 10*tick, "%v", &back)
+			require.Eventually(t, func() bool { return !missing() }, 3*waitLimit, 10*tick, "%v", &back)
 			if exact {
 				require.Len(t, back, 4, "%v", back)
 			}

@@ -18,7 +18,7 @@ import (
 const (
 	brokerName = "a"
 	queues     = 4
-	patience   = 2 * time.Minute
+	waitLimit  = 2 * time.Minute
 	tick       = 20 * time.Millisecond
 )
 
@@ -69,6 +69,6 @@ func (c *site) create(name string) {
 		require.Eventually(c, func() bool {
 			resp, err := c.Client.Do(c.Context(), addr, codec.NewRequest(codec.ReqGetAllConsumerOffset))
 			return err == nil && strings.Contains(string(resp.Body), name+"@"+name)
-		}, patience, tick)
+		}, waitLimit, tick)
 	}
 }

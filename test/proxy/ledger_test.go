@@ -66,7 +66,7 @@ func TestKillAProxyAndThenTheMaster(t *testing.T) {
 			require.Eventually(t, func() bool {
 				sentNow, receivedNow, _ := l.count()
 				return min(sentNow-sent, receivedNow-received) >= stageMessages
-			}, patience, tick, "%s: %s", stage, l.topic)
+			}, waitLimit, tick, "%s: %s", stage, l.topic)
 		}
 		t.Logf("%s: %v", stage, time.Since(start))
 	}
@@ -81,7 +81,7 @@ func TestKillAProxyAndThenTheMaster(t *testing.T) {
 	stopSending()
 	sending.Wait()
 	for _, l := range ledgers {
-		assert.Eventually(t, func() bool { _, _, missing := l.count(); return missing == 0 }, patience, tick)
+		assert.Eventually(t, func() bool { _, _, missing := l.count(); return missing == 0 }, waitLimit, tick)
 		sent, _, missing := l.count()
 		l.mu.Lock()
 		t.Logf("%s: %d acknowledged, %d missing, %d repeated", l.topic, sent, missing, l.repeats)

@@ -21,11 +21,11 @@ func (node *Node) Leave(ctx context.Context, clients *linger.Clients) {
 	if node.leaving.Store(true); node.controlled == nil {
 		return
 	}
-	ck, limit, patience := node.o.Clock, idleLeaveTimeout, time.Duration(0)
+	ck, limit, waitLimit := node.o.Clock, idleLeaveTimeout, time.Duration(0)
 	if clients.Remain(ck, ck.Now()) {
-		limit, patience = leaveTimeout, slavelessTime
+		limit, waitLimit = leaveTimeout, slavelessTime
 	}
-	node.handOverToLeave(ctx, limit, patience)
+	node.handOverToLeave(ctx, limit, waitLimit)
 	_, left := node.gate.Held()
 	linked := ck.Now()
 	needed := func() bool {
@@ -45,8 +45,8 @@ func (node *Node) Leave(ctx context.Context, clients *linger.Clients) {
 	}
 }
 
-// handOverToLeave gives up after limit, or when no slave has been connected for patience.
-func (node *Node) handOverToLeave(ctx context.Context, limit, patience time.Duration) {
+// handOverToLeave gives up after limit, or when no slave has been connected for waitLimit.
+func (node *Node) handOverToLeave(ctx context.Context, limit, waitLimit time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	var err error
@@ -63,7 +63,7 @@ func (node *Node) handOverToLeave(ctx context.Context, limit, patience time.Dura
 		}
 		if node.o.Self.IsSlave() || len(node.Slaves()) == 0 {
 			moving := attempt != nil && node.gate.On() // the slaves have gone to the new master
-			return moving || !node.o.Self.IsSlave() && node.o.Clock.Now().Sub(followed) < patience
+			return moving || !node.o.Self.IsSlave() && node.o.Clock.Now().Sub(followed) < waitLimit
 		}
 		if followed = node.o.Clock.Now(); attempt == nil {
 			attempt = node.handover.Leave()

@@ -76,7 +76,7 @@ type Store interface {
 	MinOffset(topic string, queueID int32) store.QueueOffset
 	MaxOffset(topic string, queueID int32) store.QueueOffset
 	EarliestMessageTime() int64
-	TopicBytes(patience time.Duration, f func(log, archived map[string]int64)) (uncounted int64)
+	TopicBytes(waitLimit time.Duration, f func(log, archived map[string]int64)) (uncounted int64)
 	StoreTimeAfter(p store.PhyOffset) int64
 	StoreTimeOf(topic string, queueID int32, q store.QueueOffset) int64
 }

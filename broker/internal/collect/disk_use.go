@@ -12,8 +12,8 @@ import (
 const (
 	// largestTopics have series of their own for their disk use. The rest is summed under otherTopics, which is no legal name.
 	largestTopics, otherTopics = 1000, "(other)"
-	// usagePatience is how long a scrape waits for the store to count its log.
-	usagePatience = 200 * time.Millisecond
+	// usageTimeout is how long a scrape waits for the store to count its log.
+	usageTimeout = 200 * time.Millisecond
 )
 
 func (c *collector) diskUse() {
@@ -23,7 +23,7 @@ func (c *collector) diskUse() {
 		over.Add(0, by)
 	}
 	c.fromInfo("commitLogOverLimitBytes", over, c.info["commitLogHeldBy"])
-	uncounted := c.Store.TopicBytes(usagePatience, func(log, archived map[string]int64) {
+	uncounted := c.Store.TopicBytes(usageTimeout, func(log, archived map[string]int64) {
 		addLargest(c.Gauge("skylark_topic_log_bytes", "Bytes of a topic in the log.", "topic"), log)
 		addLargest(c.Gauge("skylark_topic_archive_bytes", "Bytes of a topic in archives.", "topic"), archived)
 	})

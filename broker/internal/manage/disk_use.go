@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// usagePatience is how long a request waits for the store to count its log.
-	usagePatience = time.Second
+	// usageTimeout is how long a request waits for the store to count its log.
+	usageTimeout = time.Second
 	// expiryWarning is the earliest warning of a loss. A message must also have had half of its time, or else every group
 	// would be warned where the retention is short.
 	expiryWarning = 12 * time.Hour
@@ -27,7 +27,7 @@ func (svc *Service) TopicUsage(names []string) (*insight.Usage, error) {
 		return nil, refusal.Newf(codec.RespInvalidParameter, "want at most %d topics", insight.MaxUsageTopics)
 	}
 	u := &insight.Usage{Topics: map[string]insight.TopicBytes{}}
-	u.UncountedBytes = svc.o.Store.TopicBytes(usagePatience, func(log, archived map[string]int64) {
+	u.UncountedBytes = svc.o.Store.TopicBytes(usageTimeout, func(log, archived map[string]int64) {
 		for _, name := range names {
 			if log[name]+archived[name] > 0 {
 				u.Topics[name] = insight.TopicBytes{LogBytes: log[name], ArchiveBytes: archived[name]}

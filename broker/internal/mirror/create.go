@@ -238,7 +238,7 @@ func (a *admission) check(ctx context.Context) (list []newcomer, report *insight
 		return nil, nil, err
 	}
 	report.Warnings = append(report.Warnings, a.svc.omissions(report.Phrases, a.src, a.catalog, a.record)...)
-	if reason, err := a.src.popBlindness(ctx, a.catalog); err != nil {
+	if reason, err := a.src.whyPopsAreHidden(ctx, a.catalog); err != nil {
 		return nil, nil, err
 	} else if reason != nil {
 		report.Warnings = append(report.Warnings, a.src.popWarning(report.Phrases, reason))

@@ -16,10 +16,10 @@ import (
 // readAcknowledged returns the offsets that pass no open pop. If those cannot be told, it takes the operator's word.
 func (a *admission) readAcknowledged(ctx context.Context) (_ offsetTable, err error) {
 	p := popTracker{src: a.src, clock: a.svc.o.Clock}
-	if p.blind, err = a.src.popBlindness(ctx, a.catalog); err != nil || !a.src.hasPop(a.catalog) {
+	if p.hidden, err = a.src.whyPopsAreHidden(ctx, a.catalog); err != nil || !a.src.hasPop(a.catalog) {
 		return a.offsets, err
 	}
-	for began := p.clock.Now(); p.blind == nil && p.clock.Now().Sub(began) < compareTime/2; {
+	for began := p.clock.Now(); p.hidden == nil && p.clock.Now().Sub(began) < compareTime/2; {
 		if err := p.findSafe(ctx, a.survey); !errors.Is(err, errScanGoesOn) {
 			return a.safe, err
 		}
@@ -30,9 +30,9 @@ func (a *admission) readAcknowledged(ctx context.Context) (_ offsetTable, err er
 	switch {
 	case a.src.spec.PopHoldMillis == 0:
 		return a.offsets, nil
-	case p.blind != nil: // the mirror keeps the hold, and without one passes later pops too
+	case p.hidden != nil: // the mirror keeps the hold, and without one passes later pops too
 		return nil, conflictf("--accept-diverged could leave out popped messages that are still open (%v); delete the topic "+
-			"here, or pass --pop-hold 0s only if no group uses POP or gRPC", p.blind)
+			"here, or pass --pop-hold 0s only if no group uses POP or gRPC", p.hidden)
 	}
 	return nil, conflictf("--accept-diverged could leave out popped messages, which take over %v to read; pass --pop-hold 0s "+
 		"if none is open, or delete the topic here", compareTime/2)

@@ -70,13 +70,13 @@ type popTracker struct {
 	open map[popKey]*openPop
 	// readUntil is the store time of the last record that was read of the timer topic.
 	readUntil int64
-	// blind says why the pops cannot be followed. history then has the offsets of the hold time, the oldest first.
-	blind   error
+	// hidden says why the pops cannot be followed. history then has the offsets of the hold time, the oldest first.
+	hidden  error
 	history []*survey
 }
 
-// popBlindness returns the reason why a source's open pops cannot be read, or nil.
-func (s *source) popBlindness(ctx context.Context, c *catalog) (reason, err error) {
+// whyPopsAreHidden returns the reason why a source's open pops cannot be read, or nil.
+func (s *source) whyPopsAreHidden(ctx context.Context, c *catalog) (reason, err error) {
 	switch {
 	case !s.hasPop(c):
 		return nil, nil
@@ -107,12 +107,12 @@ func (r *runner) holdBack(s *survey) (err error) {
 		s.safe = s.offsets
 		return nil
 	}
-	if p.blind == nil && p.open == nil || s.began.Equal(r.retriedAt) {
-		if p.blind, err = r.src.popBlindness(r.ctx, s.catalog); err != nil {
+	if p.hidden == nil && p.open == nil || s.began.Equal(r.retriedAt) {
+		if p.hidden, err = r.src.whyPopsAreHidden(r.ctx, s.catalog); err != nil {
 			return err
 		}
 	}
-	if p.blind != nil {
+	if p.hidden != nil {
 		if s.safe = maps.Clone(p.aged(s, tasks.Millis(r.Spec.PopHoldMillis))); s.safe == nil && r.record().leaving() {
 			s.safe = offsetTable{} // an earlier runner has copied them, and a promotion must go on
 		}
@@ -230,7 +230,7 @@ func (p *popTracker) scanPops(ctx context.Context, k queueKey, end codec.QueueOf
 			return errScanGoesOn
 		}
 		if len(p.open) > maxOpenPops {
-			p.blind, p.open, p.next, p.last, p.readUntil = wording.Errorf("there are more than %d", maxOpenPops), nil, nil, nil, 0
+			p.hidden, p.open, p.next, p.last, p.readUntil = wording.Errorf("there are more than %d", maxOpenPops), nil, nil, nil, 0
 			return errScanGoesOn
 		}
 		res, err := p.src.pullOn(ctx, p.conn, k, p.next[k], int(min(end-p.next[k], batchMessages)))

@@ -36,8 +36,8 @@ func (r *runner) describe(s *survey) {
 	warnings, unsearchable := r.removed.warnings(ids)
 	warnf := func(format string, args ...any) { warnings = append(warnings, ids.Sprintf(format, args...)) }
 	warnings = append(warnings, r.svc.omissions(ids, r.src, s.catalog, r.record())...)
-	if r.pops.blind != nil {
-		warnings = append(warnings, r.src.popWarning(ids, r.pops.blind))
+	if r.pops.hidden != nil {
+		warnings = append(warnings, r.src.popWarning(ids, r.pops.hidden))
 	} else if s.safe == nil && !r.Paused {
 		warnings = append(warnings, "consumer offsets wait until the source's popped messages are read")
 	}
@@ -81,8 +81,8 @@ func (r *runner) describe(s *survey) {
 	r.warningIDs.Take(ids, r.report.Warnings...)
 	r.report.SourceBrokers, r.report.Omitted = r.src.brokerNames, omitted[:min(len(omitted), maxProblems)]
 	r.forwards.Store(s.catalog.mirrors.Forwards && r.Spec.Broker == r.svc.o.Config.Broker().BrokerName)
-	r.report.HidesPops, r.report.Unsearchable = r.pops.blind != nil, unsearchable
-	r.report.HoldsOffsets = r.pops.blind != nil && s.safe == nil
+	r.report.HidesPops, r.report.Unsearchable = r.pops.hidden != nil, unsearchable
+	r.report.HoldsOffsets = r.pops.hidden != nil && s.safe == nil
 }
 
 // skipWarnings need no survey, so they outlast the source.

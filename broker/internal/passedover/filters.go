@@ -54,7 +54,7 @@ func (t *Tracker) NoteFilters(isMaster bool) {
 	}
 }
 
-// ExpectFilters is called when this broker begins as a master. What only the last master's filters want becomes a doubt, so
+// ExpectFilters is called when this broker begins as a master. What only the last master's filters want stays pending, so
 // it counts if their members come back, and not if a deploy has ended meanwhile.
 func (t *Tracker) ExpectFilters() {
 	t.mu.Lock()

@@ -17,9 +17,9 @@ type search struct {
 	from, to codec.QueueOffset
 	// members are the filters of the heartbeats, and recent those of the pops and of the last master.
 	members, recent []*conn.Subscription
-	// found is what a member wants, and doubtful is what only recent filters want.
-	found    []codec.QueueOffset
-	doubtful map[*conn.Subscription][]codec.QueueOffset
+	// found is what a member wants, and pending is what only recent filters want.
+	found   []codec.QueueOffset
+	pending map[*conn.Subscription][]codec.QueueOffset
 }
 
 func (s *search) run(st *store.MessageStore, queueID int32) {
@@ -62,7 +62,7 @@ func (s *search) judge(rec *codec.Record, at codec.QueueOffset) {
 	}
 	for _, other := range s.recent {
 		if wants(other) {
-			s.doubtful[other] = append(s.doubtful[other], at)
+			s.pending[other] = append(s.pending[other], at)
 		}
 	}
 }

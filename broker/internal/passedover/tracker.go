@@ -40,7 +40,7 @@ type Tracker struct {
 
 	mu      sync.Mutex
 	queues  map[pop.GroupQueue]*tally
-	doubts  map[doubt]*tally
+	pending map[pendingKey]*tally
 	filters map[groupFilter]time.Time // when each was last seen beside another
 }
 
@@ -78,11 +78,11 @@ func (t *Tracker) Note(q pop.GroupQueue, own store.MessageFilter, from, to codec
 		return
 	}
 	s := search{topic: q.Topic, own: own, members: members, recent: recent, from: from, to: to,
-		doubtful: map[*conn.Subscription][]codec.QueueOffset{}}
+		pending: map[*conn.Subscription][]codec.QueueOffset{}}
 	if s.run(t.Store, q.QueueID); len(s.found) > 0 && t.add(q, s.found) {
 		t.warn(q, s.found[0])
 	}
-	for filter, offsets := range s.doubtful {
+	for filter, offsets := range s.pending {
 		if !t.suspect(q, filter, offsets) && t.add(q, offsets) { // a false alert is better than a silent loss
 			t.warn(q, offsets[0])
 		}
@@ -187,7 +187,7 @@ func (t *Tracker) Reset(q pop.GroupQueue, to codec.QueueOffset) {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	maps.DeleteFunc(t.doubts, func(d doubt, c *tally) bool { return d.GroupQueue == q && !c.cut(to) })
+	maps.DeleteFunc(t.pending, func(d pendingKey, c *tally) bool { return d.GroupQueue == q && !c.cut(to) })
 	if c := t.queues[q]; c != nil && to <= c.last {
 		if !c.cut(to) {
 			c = nil
@@ -202,6 +202,6 @@ func (t *Tracker) Forget(group string) {
 		t.mu.Lock()
 		defer t.mu.Unlock()
 		t.drop(func(q pop.GroupQueue, _ *tally) bool { return q.Group == group })
-		maps.DeleteFunc(t.doubts, func(d doubt, _ *tally) bool { return d.Group == group })
+		maps.DeleteFunc(t.pending, func(d pendingKey, _ *tally) bool { return d.Group == group })
 	}
 }

@@ -51,7 +51,7 @@ func TestCountsOutgrowTheKeptOffsetsAndEndWithAReset(t *testing.T) {
 	})
 }
 
-func TestDoubtsAreBoundedAndCountOnceForSeveralFilters(t *testing.T) {
+func TestPendingCountsAreBoundedAndCountOnceForSeveralFilters(t *testing.T) {
 	servicetest.Run(t, "", func(t *testing.T, e *servicetest.Env) {
 		e.Put("m")
 		tracker := &Tracker{Store: e.Store, Clock: e.Clock, Consumers: new(conn.ConsumerManager)}
@@ -67,7 +67,7 @@ func TestDoubtsAreBoundedAndCountOnceForSeveralFilters(t *testing.T) {
 		require.Empty(t, tracker.confirm("g", "T", b))
 		require.Equal(t, &insight.PassedOver{Count: 2000}, tracker.Of(q, 0))
 
-		for q.QueueID = range maxDoubts {
+		for q.QueueID = range maxPending {
 			require.True(t, tracker.suspect(q, a, all[:1]))
 		}
 		require.False(t, tracker.suspect(q, b, all[:1]))

@@ -26,12 +26,12 @@ import (
 const (
 	// callTimeout outlasts a broker's wait for its replicas, since a send without an answer is repeated.
 	callTimeout = 10 * time.Second
-	// recallTimeout is shorter than a producer's patience. A recall occupies a worker of the sends.
+	// recallTimeout is shorter than a producer's timeout. A recall occupies a worker of the sends.
 	recallTimeout = 2 * time.Second
 	// peersTTL is how long routes and refusals are remembered.
 	peersTTL = time.Second
-	// doubtTime is how long a broker gets nothing after a send that it may have stored without confirming it.
-	doubtTime = 30 * time.Second
+	// uncertainPause is how long a broker gets nothing after a send that it may have stored without confirming it.
+	uncertainPause = 30 * time.Second
 )
 
 // wayProperties describe a message's way through this broker. A committed message would become a half message again.
@@ -125,9 +125,9 @@ func (r *round) choose(rec *codec.Record, topic string, due int64) (*target, err
 	var able []*target
 	why, step := errors.New("no other master takes them"), int64(r.o.Config.Store().TimerPrecisionMs)
 	for _, to := range r.targets(topic) {
-		switch doubt := r.doubts[to.addr]; {
-		case doubt.err != nil && clock.Steady(r.o.Clock) < doubt.until:
-			why = fmt.Errorf("%s: %w", to.name, doubt.err)
+		switch last := r.uncertain[to.addr]; {
+		case last.err != nil && clock.Steady(r.o.Clock) < last.until:
+			why = fmt.Errorf("%s: %w", to.name, last.err)
 		case to.problem != nil:
 			why = fmt.Errorf("%s: %w", to.name, to.problem)
 		case due <= to.lastDue: // if the message came from there, the recall that was left behind would cancel it
@@ -159,8 +159,8 @@ func (r *round) choose(rec *codec.Record, topic string, due int64) (*target, err
 	return to, r.unconfirmed
 }
 
-// doubt is the last send to a broker whose outcome is unknown.
-type doubt struct {
+// uncertainSend is the last send to a broker whose outcome is unknown.
+type uncertainSend struct {
 	err   error
 	until int64 // steady ms
 }
@@ -184,7 +184,7 @@ func (r *round) send(to *target, rec *codec.Record, due int64) error {
 	case err == nil:
 		return nil
 	case !answered || client.IsStored(refused.Code):
-		r.doubts[to.addr] = doubt{err, clock.Steady(r.o.Clock) + doubtTime.Milliseconds()}
+		r.uncertain[to.addr] = uncertainSend{err, clock.Steady(r.o.Clock) + uncertainPause.Milliseconds()}
 	case refused.Code != codec.RespMessageIllegal: // a rate limit, for one
 		to.problem = err
 	}

@@ -64,7 +64,7 @@ type Service struct {
 	abort context.CancelFunc
 
 	// These belong to the round that runs.
-	doubts map[string]doubt // by address
+	uncertain map[string]uncertainSend // by address
 	// unfinished repeats a cancellation that has failed. Until it works, each round would make another duplicate.
 	unfinished func() error
 
@@ -80,7 +80,7 @@ type send struct {
 
 // New loads the phase.
 func New(o Options) (*Service, error) {
-	svc := &Service{o: o, doubts: map[string]doubt{}}
+	svc := &Service{o: o, uncertain: map[string]uncertainSend{}}
 	svc.ctx, svc.abort = context.WithCancel(context.Background())
 	svc.table.o, svc.table.file = &svc.o, path.Join(o.Config.Store().StorePathRootDir, "config", "retirement.json")
 	return svc, svc.table.load()

@@ -82,7 +82,7 @@ func TestStop(t *testing.T) {
 }
 
 // A stop does not wait for ever: not for a disk that hangs, not for a client that was asked.
-func TestStopWithoutPatience(t *testing.T) {
+func TestStopHasATimeLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := Virtual(t, "")
 		c := b.Dial() // answers nothing

@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	// patience is how long a server may take to close a connection.
-	patience = 30 * time.Second
+	// waitLimit is how long a server may take to close a connection.
+	waitLimit = 30 * time.Second
 	// maxGrown is how much of the heap may be kept of all connections: none of their lengths is believed.
 	maxGrown = 64 << 20
 )
@@ -73,7 +73,7 @@ func Refused(t testing.TB, addr string, req *codec.Command, rounds int, healthy 
 			require.NoError(t, err)
 			_, err = nc.Write(frame)
 			require.NoError(t, err)
-			require.NoError(t, nc.SetReadDeadline(time.Now().Add(patience)))
+			require.NoError(t, nc.SetReadDeadline(time.Now().Add(waitLimit)))
 			_, err = io.Copy(io.Discard, nc)
 			require.False(t, errors.Is(err, os.ErrDeadlineExceeded), "%s: the connection is still open", name)
 			_ = nc.Close()

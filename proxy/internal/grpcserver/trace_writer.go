@@ -24,8 +24,8 @@ const (
 	maxTraceBytes, traceBatchOverhead = 8 << 20, 256
 	// A batch is written when it has traceBatchBytes, which keeps its keys within a record's properties, or after tracePeriod.
 	traceBatchBytes, tracePeriod = 48 << 10, time.Second
-	// A write may take traceTimeout, and is repeated for tracePatience, which outlasts an election.
-	traceTimeout, tracePatience = 3 * time.Second, 30 * time.Second
+	// A write may take traceTimeout, and is repeated for traceRetryTime, which outlasts an election.
+	traceTimeout, traceRetryTime = 3 * time.Second, 30 * time.Second
 )
 
 // traceWriter stores trace records in the background, each at the broker of its message. A request only encodes its record
@@ -157,7 +157,7 @@ func (w *traceWriter) settle(b *traceBatch, err error) {
 		if w.written.Add(b.records); b.size() >= traceBatchBytes {
 			w.spare.Store(b)
 		}
-	case !isLasting(err) && time.Since(b.began) < tracePatience:
+	case !isLasting(err) && time.Since(b.began) < traceRetryTime:
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		w.again = append(w.again, b)

@@ -121,7 +121,7 @@ type Archive struct {
 	written, damaged  atomic.Int64
 	offsetSums        offsetSums
 	unproven          unprovenQueues
-	doubts            doubts
+	uncertain         uncertainSegments
 	losses            tierLosses
 	// inherited is the end of the log at the start. Only records before it can have lost their queues to Java's broker.
 	inherited atomic.Int64
@@ -174,8 +174,8 @@ func New(o Options, local Local) *Archive {
 
 func (a *Archive) compacts() bool { return a.o.KeyTableBytes > 0 }
 
-// guest tells that the bucket belongs to a master, whose segments this broker must neither hide nor delete.
-func (a *Archive) guest() bool { return !a.compacts() && a.local.CommitLog.Following() }
+// asSlave tells that the bucket belongs to a master, whose segments this broker must neither hide nor delete.
+func (a *Archive) asSlave() bool { return !a.compacts() && a.local.CommitLog.Following() }
 
 func (a *Archive) position(offset int64) logPosition {
 	return logPosition{offset, a.local.CommitLog.Cuts()}
@@ -227,7 +227,7 @@ func (a *Archive) Idle() bool {
 
 // stale tells that a new master has not listed the tier yet, which may have more of what is older than the log.
 func (a *Archive) stale() bool {
-	return a.listedAsSlave.Load() && !a.guest() && a.local.CommitLog.MinOffset() > 0
+	return a.listedAsSlave.Load() && !a.asSlave() && a.local.CommitLog.MinOffset() > 0
 }
 
 func (a *Archive) run() {
@@ -271,7 +271,7 @@ func (a *Archive) do(job func() error) error {
 
 func (a *Archive) round() error {
 	now := a.local.Clock.Now()
-	if !a.guest() && (a.compacts() || a.damaged.Load() == 0) { // a slave may mend what a tier has lost
+	if !a.asSlave() && (a.compacts() || a.damaged.Load() == 0) { // a slave may mend what a tier has lost
 		a.relists = 0
 	} else if a.local.CommitLog.MinOffset() > 0 && now.Sub(a.listed) >= firstRelist<<a.relists && !a.outdated.Swap(true) {
 		a.relists++
@@ -303,10 +303,10 @@ func (a *Archive) round() error {
 
 // load brings the catalog up to date.
 func (a *Archive) load() error {
-	if err := a.settleDoubts(); err != nil {
+	if err := a.settleUncertain(); err != nil {
 		return err
 	}
-	if a.outdated.Swap(false) || a.listedAsSlave.Load() != a.guest() {
+	if a.outdated.Swap(false) || a.listedAsSlave.Load() != a.asSlave() {
 		err := a.list()
 		if err == nil {
 			err = a.noteListing()
@@ -329,7 +329,7 @@ func (a *Archive) load() error {
 
 func (a *Archive) list() error {
 	var segments []*segment
-	markers, guest, told := map[string]bool{}, a.guest(), a.losses.toldParts()
+	markers, asSlave, told := map[string]bool{}, a.asSlave(), a.losses.toldParts()
 	err := a.o.Bucket.List(a.ctx, func(name string, size int64) {
 		if s := parseName(name); s != nil {
 			s.stored, segments = size, append(segments, s)
@@ -349,7 +349,7 @@ func (a *Archive) list() error {
 		a.replaceTierCatalog(segments, told)
 	}
 	a.markers, a.listed = markers, a.local.Clock.Now()
-	a.listedAsSlave.Store(guest)
+	a.listedAsSlave.Store(asSlave)
 	return nil
 }
 
@@ -371,7 +371,7 @@ func (a *Archive) claim(used bool) error {
 
 // put stores a segment. generation < 0 stands for a new highest one.
 func (a *Archive) put(b *builder, generation int64) error {
-	if a.guest() {
+	if a.asSlave() {
 		generation = slaveGeneration
 	} else if generation < 0 {
 		generation = a.newGeneration()
@@ -392,7 +392,7 @@ func (a *Archive) store(s *segment, object []byte) error {
 		return err
 	}
 	if err := a.o.Bucket.Put(a.ctx, s.name(), object); err != nil {
-		a.doubts.add(s)
+		a.uncertain.add(s)
 		return bucketError{fmt.Errorf("store: write %s: %w", s.name(), err)}
 	}
 	a.written.Add(s.size())
@@ -406,7 +406,7 @@ func (a *Archive) remove(k base.QueueKey, drop func(s *segment, visible bool) bo
 	for i, s := range taken {
 		a.damagedSegments.Delete(*s)
 		if err := a.o.Bucket.Delete(a.ctx, s.name()); err != nil {
-			a.doubts.add(s)
+			a.uncertain.add(s)
 			a.catalog.add(taken[i+1:]...)
 			return bucketError{fmt.Errorf("store: delete %s: %w", s.name(), err)}
 		}
@@ -425,12 +425,12 @@ func (s *segment) expired(p Policy, now int64) bool {
 // sweep deletes the segments of deleted topics, those that have expired, and those that a compaction has replaced.
 func (a *Archive) sweep() error {
 	now := a.now()
-	logStart, guest := int64(a.local.CommitLog.MinOffset()), a.guest()
+	logStart, asSlave := int64(a.local.CommitLog.MinOffset()), a.asSlave()
 	return base.ForEach(a.catalog.keys(), workers, func(k base.QueueKey) error {
 		p, deleted := a.o.Policy(k.Topic), a.catalog.deletedBefore(k.Topic)
 		return a.remove(k, func(s *segment, visible bool) bool {
 			expired := s.expired(p, now) && s.endPhy <= logStart
-			return (!guest || s.generation == slaveGeneration) && (s.endPhy <= deleted || expired || !visible && a.compacts())
+			return (!asSlave || s.generation == slaveGeneration) && (s.endPhy <= deleted || expired || !visible && a.compacts())
 		})
 	})
 }

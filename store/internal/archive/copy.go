@@ -152,7 +152,7 @@ func (a *Archive) secure(end logPosition) error {
 		return errBusy // the log was cut meanwhile
 	}
 	// A slave lists only if its catalog lacks something. One listing then serves all the files that it has at that time.
-	current := !a.guest()
+	current := !a.asSlave()
 	err := a.secureAll(end.offset, current)
 	if errors.Is(err, errUnlisted) {
 		a.outdated.Store(true)
@@ -221,7 +221,7 @@ func (a *Archive) secureQueue(cq queue.Queue, end int64, current bool) error {
 		if !current {
 			return errUnlisted
 		}
-		if a.guest() && a.shadowed(cq, at) {
+		if a.asSlave() && a.shadowed(cq, at) {
 			return fmt.Errorf("store: the master has not yet replaced the segments of an earlier %s", k.Dir(""))
 		}
 		next, err := a.copySegment(cq, at, end)
@@ -352,10 +352,10 @@ type upload struct {
 // uploadAll copies new messages to a tier, long before their files expire.
 func (a *Archive) uploadAll() error {
 	end := a.position(a.settled())
-	if a.guest() || end.cuts != a.uploadedTo.cuts {
+	if a.asSlave() || end.cuts != a.uploadedTo.cuts {
 		a.uploads, a.uploadedTo = nil, a.position(0)
 	}
-	if a.guest() || end == a.uploadedTo {
+	if a.asSlave() || end == a.uploadedTo {
 		return nil
 	}
 	uploads := make(map[base.QueueKey]*upload, len(a.uploads))

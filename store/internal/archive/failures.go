@@ -43,28 +43,28 @@ func (a *Archive) paced(job func() error) error {
 	return err
 }
 
-// doubts are the segments whose upload or deletion has failed. The catalog lacks them, but the bucket may have them.
-type doubts struct {
+// uncertainSegments are those whose upload or deletion has failed. The catalog lacks them, but the bucket may have them.
+type uncertainSegments struct {
 	mu       sync.Mutex
 	segments []*segment
 }
 
-func (d *doubts) add(segments ...*segment) {
+func (d *uncertainSegments) add(segments ...*segment) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.segments = append(d.segments, segments...)
 }
 
-func (d *doubts) take() (segments []*segment) {
+func (d *uncertainSegments) take() (segments []*segment) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	segments, d.segments = d.segments, nil
 	return segments
 }
 
-// settleDoubts reads the last byte of each doubtful segment, and adds those that exist to the catalog.
-func (a *Archive) settleDoubts() error {
-	segments := a.doubts.take()
+// settleUncertain reads the last byte of each uncertain segment, and adds those that exist to the catalog.
+func (a *Archive) settleUncertain() error {
+	segments := a.uncertain.take()
 	for i, s := range segments {
 		err := a.o.Bucket.ReadAt(a.ctx, s.name(), make([]byte, 1), max(s.stored-1, 0))
 		if dir, ok := a.o.Bucket.(interface{ SyncName(name string) error }); ok && err == nil {
@@ -76,7 +76,7 @@ func (a *Archive) settleDoubts() error {
 		case errors.Is(err, io.EOF):
 			a.outdated.Store(true) // only a listing tells its length
 		case !errors.Is(err, fs.ErrNotExist):
-			a.doubts.add(segments[i:]...)
+			a.uncertain.add(segments[i:]...)
 			return bucketError{fmt.Errorf("store: look for %s: %w", s.name(), err)}
 		}
 	}

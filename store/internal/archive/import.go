@@ -221,7 +221,7 @@ func (a *Archive) importQueue(k base.QueueKey) error {
 	files, marker, err := a.javaFiles(k)
 	logStart := int64(a.local.CommitLog.MinOffset())
 	p, deleted := a.o.Policy(k.Topic), a.catalog.deletedBefore(k.Topic) > logStart
-	if err != nil || len(files) == 0 || a.markers[marker] || (!p.Selected || p.Whole) && !deleted && (p.Known || a.guest()) {
+	if err != nil || len(files) == 0 || a.markers[marker] || (!p.Selected || p.Whole) && !deleted && (p.Known || a.asSlave()) {
 		return err
 	}
 	if p.Known && !deleted && logStart > 0 {

@@ -127,13 +127,13 @@ func (l *tierLosses) toldParts() []Offer {
 
 // replaceTierCatalog takes a new listing, and reports the segments that have left it before their time.
 func (a *Archive) replaceTierCatalog(segments []*segment, told []Offer) {
-	l, stops, guest := &a.losses, a.stopsAtLoss(), a.guest()
+	l, stops, asSlave := &a.losses, a.stopsAtLoss(), a.asSlave()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	listed, lost := catalog{deletedBefore: a.catalog.deletedBefore}, map[segment]bool{}
 	listed.replace(segments)
 	// A slave may not have applied a purge or a deletion yet, so it reports a loss only once it is master.
-	released, judges := a.releasedLog(), stops || !guest && !a.listedAsSlave.Load()
+	released, judges := a.releasedLog(), stops || !asSlave && !a.listedAsSlave.Load()
 	for _, sp := range a.knownInTier(told) {
 		holes, missing := listed.holes(sp.QueueKey, sp.Range, nil), *sp.segment
 		missing.missing = true
@@ -144,7 +144,7 @@ func (a *Archive) replaceTierCatalog(segments []*segment, told []Offer) {
 		if a.secureAgain(); !judges {
 			continue
 		}
-		if lost[missing] = !guest; !guest && !l.lost[missing] {
+		if lost[missing] = !asSlave; !asSlave && !l.lost[missing] {
 			a.damaged.Add(1)
 			a.relists = 0
 			a.local.Log.Error("the tier has lost a segment", "segment", sp.name(), "consumersWait", stops)

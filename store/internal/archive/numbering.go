@@ -49,7 +49,7 @@ func (a *Archive) saveNumbering() error {
 		return nil
 	}
 	// The next start trusts the queues, so they are saved first. The role may have changed meanwhile.
-	if err := a.local.SaveQueueEnds(); err != nil || a.guest() || a.listedAsSlave.Load() {
+	if err := a.local.SaveQueueEnds(); err != nil || a.asSlave() || a.listedAsSlave.Load() {
 		return err
 	}
 	return vfs.WriteFileAtomic(a.local.FS, file, text, false)
@@ -74,7 +74,7 @@ func (a *Archive) forgetNumbering() error {
 // AwaitNumbering gives a new master's listing up to maxWait, if nobody else can tell the store where its queues end. That
 // only spares the first puts a refusal.
 func (a *Archive) AwaitNumbering() {
-	if !a.guest() && a.backfill.Gap().QueueEnds && !a.backfill.attached.Load() {
+	if !a.asSlave() && a.backfill.Gap().QueueEnds && !a.backfill.attached.Load() {
 		_ = a.submit(a.load) // reported, and tried again
 	}
 }
@@ -82,8 +82,8 @@ func (a *Archive) AwaitNumbering() {
 // noteListing follows each listing. From then on the catalog tells which queues may begin at 0, unless this is a slave
 // that lacks the queues' ends: its master may upload more.
 func (a *Archive) noteListing() error {
-	master := !a.listedAsSlave.Load() && !a.guest()
-	if a.absent.Store(nil); master || a.guest() && !a.backfill.Gap().QueueEnds {
+	master := !a.listedAsSlave.Load() && !a.asSlave()
+	if a.absent.Store(nil); master || a.asSlave() && !a.backfill.Gap().QueueEnds {
 		a.numbered.Store(true)
 	}
 	if !master || a.compacts() {
@@ -130,7 +130,7 @@ func (a *Archive) number() error {
 	if a.searchOrphans(ends); len(ends) == 0 {
 		return nil
 	}
-	return a.ResumeNumbering(!a.guest())
+	return a.ResumeNumbering(!a.asSlave())
 }
 
 // ResumeNumbering makes the queues whose messages are all older than this replica's log continue behind them, once their

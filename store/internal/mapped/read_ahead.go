@@ -19,11 +19,11 @@ const (
 	// the rest.
 	ReadAheadBytes     = 1 << 20
 	readAheadStepBytes = 128 << 10
-	// A waiter looks after firstColdWait, then in steps twice as long up to maxColdWait each; after coldPatience it faults
+	// A waiter looks after firstColdWait, then in steps twice as long up to maxColdWait each; after coldTimeout it faults
 	// the range in itself.
 	firstColdWait = 100 * time.Microsecond
 	maxColdWait   = 2 * time.Millisecond
-	coldPatience  = 100 * time.Millisecond
+	coldTimeout   = 100 * time.Millisecond
 )
 
 // ReadAheadService brings cold parts of the log and of the queues into the page cache without anybody waiting inside a

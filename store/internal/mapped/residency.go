@@ -107,7 +107,7 @@ func (c *ResidencyCache) fetchChunk(r *ReadAheadService, mf *File, from, nowMill
 	if r.Ask(mf, from, to) {
 		c.noteAsked(mf, from, to, nowMillis)
 		waited := time.Duration(0)
-		for wait := firstColdWait; waited < coldPatience; wait = min(2*wait, maxColdWait) {
+		for wait := firstColdWait; waited < coldTimeout; wait = min(2*wait, maxColdWait) {
 			time.Sleep(wait)
 			waited += wait
 			if mf.Resident(from, n) {

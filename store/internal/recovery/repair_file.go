@@ -19,7 +19,7 @@ const maxAwaitedCopies = 2 * maxFetchReplicas
 
 // AwaitFiles notes the files that an inspection has missed.
 func (r *Repairer) AwaitFiles(in *Inspection) {
-	size, until := r.cl.Files.FileSize, clock.Steady(r.o.Clock)+ReplicaPatience.Milliseconds()
+	size, until := r.cl.Files.FileSize, clock.Steady(r.o.Clock)+ReplicaTimeout.Milliseconds()
 	for _, hole := range in.holes {
 		for from := hole.From; from < min(hole.To, hole.From+maxWanted*size); from += size {
 			r.damagedRecords.Add(1)
@@ -141,7 +141,7 @@ func (r *Repairer) beginCopy(in base.Range) error {
 			r.o.Log.Error("the disk has no room for a replica's copy of a missing commit log file; consumers wait for it",
 				"file", newLogWriter(r.o).Path(in.From), "neededBytes", 2*in.Len())
 		}
-		w.noRoom, w.until = true, clock.Steady(r.o.Clock)+(MaxRestoreDelay+ReplicaPatience).Milliseconds()
+		w.noRoom, w.until = true, clock.Steady(r.o.Clock)+(MaxRestoreDelay+ReplicaTimeout).Milliseconds()
 	})
 	return base.ErrDiskFull
 }

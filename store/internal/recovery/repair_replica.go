@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	// ReplicaPatience is how long consumers wait at newly found damage for a replica that may have a copy.
-	ReplicaPatience = 30 * time.Second
+	// ReplicaTimeout is how long consumers wait at newly found damage for a replica that may have a copy.
+	ReplicaTimeout = 30 * time.Second
 	// fetchTimeout bounds one request to the replicas, maxFetchBytes its size, maxFetchReplicas the copies tried.
 	fetchTimeout     = 5 * time.Second
 	maxFetchBytes    = 1 << 20
@@ -49,7 +49,7 @@ func (r *Repairer) SetSource(source ReplicaSource) {
 // AwaitReplica notes the damage that an audit has found.
 func (r *Repairer) AwaitReplica(a *Audit) {
 	for _, d := range a.damage {
-		r.want(wantedRange{Range: d.Range, until: clock.Steady(r.o.Clock) + ReplicaPatience.Milliseconds()})
+		r.want(wantedRange{Range: d.Range, until: clock.Steady(r.o.Clock) + ReplicaTimeout.Milliseconds()})
 	}
 }
 
@@ -95,11 +95,11 @@ func (r *Repairer) awaited(in base.Range) bool {
 	})
 }
 
-// WaitAgain gives the replicas a new ReplicaPatience, because they had no chance to answer so far.
+// WaitAgain gives the replicas a new ReplicaTimeout, because they had no chance to answer so far.
 func (r *Repairer) WaitAgain() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	until := clock.Steady(r.o.Clock) + ReplicaPatience.Milliseconds()
+	until := clock.Steady(r.o.Clock) + ReplicaTimeout.Milliseconds()
 	for i := range r.wanted {
 		if w := &r.wanted[i]; w.until != 0 {
 			w.until = max(w.until, until)

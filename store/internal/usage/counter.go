@@ -81,15 +81,15 @@ func (c *Counter) KeepUp() {
 	}
 }
 
-// Read passes the bytes by topic to f, which must not keep the map. It waits at most for patience until the count is
+// Read passes the bytes by topic to f, which must not keep the map. It waits at most for waitLimit until the count is
 // up to date, and returns how much of the log is missing from it.
-func (c *Counter) Read(patience time.Duration, f func(totals map[string]int64)) (uncounted int64) {
+func (c *Counter) Read(waitLimit time.Duration, f func(totals map[string]int64)) (uncounted int64) {
 	end := int64(c.dispatched())
 	c.mu.Lock()
 	passed := c.passed
 	c.mu.Unlock()
 	base.Notify(c.wake)
-	clock.Sleep(c.o.Clock, patience, passed, c.stop)
+	clock.Sleep(c.o.Clock, waitLimit, passed, c.stop)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	f(c.totals)

@@ -40,7 +40,7 @@ func TestChangesOfATopic(t *testing.T) {
 	accepted := s.listen(1)
 	expect := func(bodies []string) {
 		t.Helper()
-		for missing, end := slices.Clone(bodies), time.After(patience); len(missing) > 0; {
+		for missing, end := slices.Clone(bodies), time.After(waitLimit); len(missing) > 0; {
 			select {
 			case got := <-accepted:
 				missing = slices.DeleteFunc(missing, func(text string) bool { return text == got })

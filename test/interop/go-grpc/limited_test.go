@@ -50,7 +50,7 @@ func TestLimited(t *testing.T) {
 	s.must(c.Start())
 	started := time.Now()
 	for len(want) > 0 {
-		messages, err := c.Receive(s.Context(), 16, patience)
+		messages, err := c.Receive(s.Context(), 16, waitLimit)
 		s.must(err)
 		for _, m := range messages {
 			if !want[string(m.GetBody())] {

@@ -34,7 +34,7 @@ func TestLiteTopics(t *testing.T) {
 				if want := receiver + " chat " + text; line != want {
 					t.Fatalf("got %q, want %q", line, want)
 				}
-			case <-time.After(patience):
+			case <-time.After(waitLimit):
 				t.Fatal("nobody got", text)
 			}
 		}

@@ -14,9 +14,9 @@ func TestOrderByKey(t *testing.T) {
 	send("a1")
 	c := s.simple("*")
 	var held []*rmq.MessageView
-	for end := time.Now().Add(patience); len(held) == 0; {
+	for end := time.Now().Add(waitLimit); len(held) == 0; {
 		var err error
-		if held, err = c.Receive(t.Context(), 1, 2*patience); time.Now().After(end) {
+		if held, err = c.Receive(t.Context(), 1, 2*waitLimit); time.Now().After(end) {
 			t.Fatalf("a1 did not arrive; last error: %v", err)
 		}
 	}

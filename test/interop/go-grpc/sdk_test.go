@@ -14,7 +14,7 @@ import (
 	"github.com/apache/rocketmq-clients/golang/v5/credentials"
 )
 
-const patience = 2 * time.Minute
+const waitLimit = 2 * time.Minute
 
 // scenario has a topic, a group and a producer of its own.
 type scenario struct {
@@ -90,7 +90,7 @@ func (s *scenario) expect(filter string, want ...string) { s.expectAt(s.simple(f
 
 // expectAt receives and acknowledges the wanted bodies, in any order, and fails on any other.
 func (s *scenario) expectAt(c rmq.SimpleConsumer, want ...string) {
-	for seen, end := map[string]bool{}, time.Now().Add(patience); len(seen) < len(want); {
+	for seen, end := map[string]bool{}, time.Now().Add(waitLimit); len(seen) < len(want); {
 		messages, err := c.Receive(s.Context(), 16, 30*time.Second)
 		if time.Now().After(end) {
 			s.Fatalf("got %v, want %v; last error: %v", seen, want, err)
@@ -134,7 +134,7 @@ func (s *scenario) push(attempt int32) (expect func(want ...string)) {
 				if got != text {
 					s.Fatalf("got %q, want %q", got, text)
 				}
-			case <-time.After(patience):
+			case <-time.After(waitLimit):
 				s.Fatalf("%q did not arrive", text)
 			}
 		}

@@ -54,7 +54,7 @@ func (r *rig) expireLog(master *machine) { r.awaitExpiry(r.rollLog(master), func
 
 func (r *rig) awaitExpiry(end int64, meanwhile func()) {
 	r.note("the log expires up to %d", end)
-	if !within(3*patience, func() bool {
+	if !within(3*waitLimit, func() bool {
 		meanwhile()
 		left := false
 		for _, m := range r.brokers {

@@ -116,7 +116,7 @@ func describe(record []byte) string {
 func (r *rig) expectEqualReplicas(master *machine) {
 	r.t.Helper()
 	var problem string
-	if !within(patience, func() bool {
+	if !within(waitLimit, func() bool {
 		want, end := r.tablesOf(master), int64(r.epochs(master).MaxOffset)
 		for _, m := range r.others(master) {
 			if list := want.differences(r.tablesOf(m)); len(list) > 0 {
@@ -140,7 +140,7 @@ func (r *rig) expectEqualReplicas(master *machine) {
 // first; clients do their part of it in meanwhile.
 func (r *rig) expectIdle(master *machine, quiet time.Duration, meanwhile func()) {
 	r.t.Helper()
-	end, since, limit := r.epochs(master).MaxOffset, time.Now(), time.Now().Add(patience)
+	end, since, limit := r.epochs(master).MaxOffset, time.Now(), time.Now().Add(waitLimit)
 	for time.Since(since) < quiet {
 		meanwhile()
 		elapse(time.Second)

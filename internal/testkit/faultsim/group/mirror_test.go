@@ -151,7 +151,7 @@ func (w *mirrored) leaveSource() {
 	for len(w.producer.open) > 0 {
 		w.producer.decide()
 	}
-	if !within(2*patience, func() bool { w.producer.serveChecks(); return w.status().SourceIdle }) {
+	if !within(2*waitLimit, func() bool { w.producer.serveChecks(); return w.status().SourceIdle }) {
 		w.fatalf("no progress: the source is still needed")
 	}
 	if !w.agree() {

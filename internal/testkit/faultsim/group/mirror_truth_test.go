@@ -121,7 +121,7 @@ func (w *mirrored) expectTruth() (s signals, differences map[string]string) {
 	if w.copy.repairAll(); w.status().Paused {
 		w.tell(insight.MirrorChange{Action: insight.ResumeMirror})
 	}
-	for end, pause := time.Now().Add(2*patience), time.Second; ; pause = min(2*pause, 8*time.Second) {
+	for end, pause := time.Now().Add(2*waitLimit), time.Second; ; pause = min(2*pause, 8*time.Second) {
 		elapse(pause)
 		differences, s = w.differences(), w.signals()
 		w.note("differences: %v; signals: %v", differences, s)

@@ -54,7 +54,7 @@ func TestForwardedPopEndsWithItsConnection(t *testing.T) {
 				r.net.add(linkFault{port: replicationPort, delay: 10 * time.Millisecond})
 				handover := r.observer.begin(old,
 					request(codec.ReqHandover, &codec.HandoverRequestHeader{To: -1, WaitMillis: 3000}, nil))
-				for end := time.Now().Add(patience); r.runtimeInfo(old)["handoverForwardingTo"] == ""; elapse(time.Millisecond) {
+				for end := time.Now().Add(waitLimit); r.runtimeInfo(old)["handoverForwardingTo"] == ""; elapse(time.Millisecond) {
 					if time.Now().After(end) {
 						r.fatalf("no progress: the handover: %s", outcome(handover()))
 					}

@@ -27,8 +27,8 @@ import (
 const (
 	brokerName = "broker-a"
 	logDir     = "/store/commitlog"
-	// patience is how long a healthy majority may take to serve again, and a healthy group to catch up.
-	patience = 40 * time.Second
+	// waitLimit is how long a healthy majority may take to serve again, and a healthy group to catch up.
+	waitLimit = 40 * time.Second
 
 	commonSettings = `storePathRootDir=/store
 brokerName=broker-a
@@ -271,8 +271,8 @@ func within(limit time.Duration, done func() bool) bool {
 
 func (r *rig) await(what string, done func() bool) {
 	r.t.Helper()
-	if !within(patience, done) {
-		r.fatalf("no progress: waited %v until %s", patience, what)
+	if !within(waitLimit, done) {
+		r.fatalf("no progress: waited %v until %s", waitLimit, what)
 	}
 }
 

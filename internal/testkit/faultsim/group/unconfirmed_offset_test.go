@@ -33,7 +33,7 @@ func TestPullConsumerIsToldNoOffsetThatAFailoverUndoes(t *testing.T) {
 		elapse(time.Minute)
 	}, func(s *switcher, master *machine) {
 		key := offsetKey(switchingPops.group, slot{topic: pushRetries})
-		for end := time.Now().Add(patience); s.tablesOf(master)[key] != "1"; elapse(lateLog / 3) {
+		for end := time.Now().Add(waitLimit); s.tablesOf(master)[key] != "1"; elapse(lateLog / 3) {
 			if time.Now().After(end) {
 				s.fatalf("no progress: the retry does not move")
 			}

@@ -8,36 +8,36 @@ import (
 	"skylark/codec"
 )
 
-// maxDoubts bounds the memory of the doubts to 8 MiB.
-const maxDoubts = 1024
+// maxPending bounds the memory of the pending counts to 8 MiB.
+const maxPending = 1024
 
-// doubt stands for the skipped messages of a queue that only a filter of a recent pop or of the last master wants. Its
-// consumer may have changed its filter or left, so they count only once that filter returns. Doubts are neither saved nor
+// pendingKey stands for the skipped messages of a queue that only a filter of a recent pop or of the last master wants. Its
+// consumer may have changed its filter or left, so they count only once that filter returns. They are neither saved nor
 // replicated.
-type doubt struct {
+type pendingKey struct {
 	pop.GroupQueue
 	filter *conn.Subscription
 }
 
-func (t *Tracker) lapsed(d doubt, c *tally) bool {
+func (t *Tracker) lapsed(d pendingKey, c *tally) bool {
 	return t.Clock.Now().Sub(c.at) > conn.ExpiredTimeout || t.expired(d.GroupQueue, c)
 }
 
-// suspect keeps some offsets as a doubt, and reports whether there was room.
+// suspect keeps some offsets as pending, and reports whether there was room.
 func (t *Tracker) suspect(q pop.GroupQueue, filter *conn.Subscription, offsets []codec.QueueOffset) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	d := doubt{q, filter}
-	c := t.doubts[d]
+	d := pendingKey{q, filter}
+	c := t.pending[d]
 	if c == nil || t.lapsed(d, c) {
-		if maps.DeleteFunc(t.doubts, t.lapsed); len(t.doubts) >= maxDoubts {
+		if maps.DeleteFunc(t.pending, t.lapsed); len(t.pending) >= maxPending {
 			return false
 		}
-		if t.doubts == nil {
-			t.doubts = map[doubt]*tally{}
+		if t.pending == nil {
+			t.pending = map[pendingKey]*tally{}
 		}
 		c = t.newTally()
-		t.doubts[d] = c
+		t.pending[d] = c
 	}
 	c.add(offsets, t.Clock.Now())
 	topic := codec.NormalTopicOf(q.Topic, q.Group)
@@ -49,16 +49,17 @@ func (t *Tracker) suspect(q pop.GroupQueue, filter *conn.Subscription, offsets [
 	return true
 }
 
-// confirm counts the doubts of a filter that is still in use. It returns the first offset of each queue that had no count.
+// confirm counts what is pending for a filter that is still in use. It returns the first offset of each queue that had
+// no count.
 func (t *Tracker) confirm(group, topic string, filter *conn.Subscription) map[pop.GroupQueue]codec.QueueOffset {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	fresh := map[pop.GroupQueue]codec.QueueOffset{}
-	for d, skipped := range t.doubts {
+	for d, skipped := range t.pending {
 		if d.filter != filter || d.Group != group || codec.NormalTopicOf(d.Topic, group) != topic {
 			continue
 		}
-		delete(t.doubts, d)
+		delete(t.pending, d)
 		if !t.lapsed(d, skipped) && t.update(d.GroupQueue, func(c *tally) {
 			if c.add(skipped.offsets, t.Clock.Now()); skipped.last > c.last { // the rest is not listed
 				c.count += min(skipped.count-int64(len(skipped.offsets)), int64(skipped.last-c.last))
