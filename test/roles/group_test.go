@@ -342,6 +342,7 @@ func (s *site) outage(topic string) time.Duration {
 	s.t.Helper()
 	began := time.Now()
 	s.eventually("a send", func() bool { return s.send(topic) == nil })
+	synctest.Wait() // a new master takes sends before its status shows the role
 	return time.Since(began)
 }
 
