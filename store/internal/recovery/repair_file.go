@@ -34,11 +34,16 @@ func (r *Repairer) restoreForRead(source ReplicaSource, in base.Range) error {
 	if in.Len() < r.cl.Files.FileSize {
 		return r.restoreRange(source, in)
 	}
-	if err := r.replicaLog(source, 0, in.To).Read(make([]byte, 1), in.From); err != nil {
+	if err := probe(r.replicaLog(source, 0, in.To), in); err != nil {
 		return err
 	}
 	r.wake()
 	return errAwaitsReplica
+}
+
+// probe fails unless a replica answers for the start of a range.
+func probe(replica *commitlog.Reader, in base.Range) error {
+	return replica.Read(make([]byte, 1), in.From)
 }
 
 // restoreFile is restoreRange for a missing file.
@@ -71,8 +76,7 @@ func (r *Repairer) restoreFile(source ReplicaSource, in base.Range) error {
 
 // fetchFile writes a replica's file to name. It returns base.ErrCorrupt if that has anything but intact records.
 func (r *Repairer) fetchFile(replica *commitlog.Reader, in base.Range, name string) (err error) {
-	chunk := make([]byte, min(maxFetchBytes, in.Len()))
-	if err := replica.Read(chunk[:1], in.From); err != nil { // most attempts end here
+	if err := probe(replica, in); err != nil { // most attempts end here
 		return err
 	}
 	_ = r.o.FS.Remove(name) // the copy of another replica takes room
@@ -84,6 +88,7 @@ func (r *Repairer) fetchFile(replica *commitlog.Reader, in base.Range, name stri
 		return err
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
+	chunk := make([]byte, min(maxFetchBytes, in.Len()))
 	for p := in.From; p < in.To; p += maxFetchBytes {
 		b := chunk[:min(maxFetchBytes, in.To-p)]
 		if err := replica.Read(b, p); err != nil {
