@@ -300,7 +300,7 @@ func (m *RouteInfoManager) judge(b *broker, r *Registration, now time.Time, eff 
 // older compares what was changed last: the epoch of the master, then the time of the last change, then their
 // number. A copy that went its own way has the later time even if it counted less.
 func older(a, b body.DataVersion) bool {
-	if a.Counter < 0 { // a partial registration that repeats a version does not tell the number
+	if a.Counter < 0 { // a partial registration does not tell the number
 		a.Counter = b.Counter
 	}
 	return cmp.Or(cmp.Compare(a.StateVersion, b.StateVersion), cmp.Compare(a.Timestamp, b.Timestamp),

@@ -86,11 +86,7 @@ type Registrar struct {
 	nameTaken   sync.Map    // the error of checkName, by name server
 	ownAddrs    sync.Map    // the addresses that checkName has seen this broker use
 
-	partial struct { // see partialVersion
-		sync.Mutex
-		last    body.DataVersion
-		repeats int64
-	}
+	partials atomic.Int64 // see partialVersion
 }
 
 // Bounds of registerNameServerPeriod (Java), and how long a changed topic may wait for name servers.
@@ -194,14 +190,22 @@ func (r *Registrar) registerAt(ctx context.Context, servers ...string) {
 // Renew is the periodic registration.
 func (r *Registrar) Renew() { r.renew(r.ctx, r.servers.Addrs()) }
 
-// renew sends a small table whole, and of a large one what each name server lacks.
 func (r *Registrar) renew(ctx context.Context, servers []string) {
 	r.atEach(servers, func(addr string) error {
-		if r.o.Topics.Len() > tablelog.SmallTable {
-			return r.registerPages(ctx, addr)
+		version := r.o.Topics.DataVersion()
+		if err := r.renewAt(ctx, addr); err != nil || r.o.Topics.DataVersion() == version {
+			return err
 		}
-		return r.registerTable(ctx, addr, r.o.Topics.Wrapper(), extent{})
+		return r.renewAt(ctx, addr) // the change may have arrived first, and been undone
 	})
+}
+
+// renewAt sends a small table whole, and of a large one what the name server lacks.
+func (r *Registrar) renewAt(ctx context.Context, addr string) error {
+	if r.o.Topics.Len() > tablelog.SmallTable {
+		return r.registerPages(ctx, addr)
+	}
+	return r.registerTable(ctx, addr, r.o.Topics.Wrapper(), extent{})
 }
 
 // RegisterTopics registers topics that were created or changed.
@@ -229,19 +233,12 @@ func (r *Registrar) RegisterTopics(changed []*topic.Topic) {
 	}
 }
 
-// partialVersion returns the version for a registration of some topics. Name servers, Java's too, ignore changes to known
-// topics if the version equals the previous one, and concurrent changes can read the same version. A repeated version
-// therefore gets a negative counter, which no other registration has.
+// partialVersion returns the version for a registration of some topics. Name servers, Java's too, ignore mappings and changes
+// to known topics if the version equals the previous one. Only a whole table may therefore carry the table's version. Any
+// other registration gets a negative counter of its own.
 func (r *Registrar) partialVersion() body.DataVersion {
-	r.partial.Lock()
-	defer r.partial.Unlock()
 	v := r.o.Topics.DataVersion()
-	if v == r.partial.last {
-		r.partial.repeats++
-		v.Counter = -r.partial.repeats
-	} else {
-		r.partial.last = v
-	}
+	v.Counter = -r.partials.Add(1)
 	return v
 }
 
