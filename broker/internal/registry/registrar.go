@@ -233,9 +233,9 @@ func (r *Registrar) RegisterTopics(changed []*topic.Topic) {
 	}
 }
 
-// partialVersion returns the version for a registration of some topics. Name servers, Java's too, ignore mappings and changes
-// to known topics if the version equals the previous one. Only a whole table may therefore carry the table's version. Any
-// other registration gets a negative counter of its own.
+// partialVersion returns the version for a registration of some topics. Name servers, Java's too, ignore mappings and
+// changes to known topics if the version equals the previous one. So only a whole table may carry the table's version.
+// Any other registration gets a negative counter of its own.
 func (r *Registrar) partialVersion() body.DataVersion {
 	v := r.o.Topics.DataVersion()
 	v.Counter = -r.partials.Add(1)
