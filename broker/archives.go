@@ -83,7 +83,7 @@ func (b *Broker) tierPolicy(name string) store.ArchivePolicy {
 	return p
 }
 
-// stopsAtLoss reports whether only the operator may give up archived messages.
+// stopsAtLoss reports whether only the operator may give up messages that a replica or a backup may still have.
 func (b *Broker) stopsAtLoss() bool {
 	own := b.o.Config.Own()
 	return own.HaAckRule == "majority" && !own.SkipLostArchives

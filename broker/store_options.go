@@ -79,6 +79,7 @@ func (b *Broker) storeOptions() store.Options {
 	o.FewQueues = own.MaxMappedQueues
 	o.LogMaxBytes, o.DeleteAtAnyHour = own.CommitLogMaxBytes, own.DeleteAtAnyHour
 	o.ScrubBytesPerSecond, o.ScrubInterval = own.ScrubBytesPerSecond, tasks.Millis(own.ScrubIntervalMillis)
+	o.StopAtLoss = b.stopsAtLoss()
 	o.FS, o.Clock, o.Log = b.o.FS, b.o.Clock, b.o.Log.With("part", "store")
 	signalFailure := func() { chans.Notify(b.storeFailed) }
 	o.Listener = store.Listener{

@@ -108,8 +108,8 @@ type OwnConfig struct {
 	// ArchiveCopyBytesPerSecond: Limits how fast a replica copies archived messages from the other replicas. A value of 0
 	// means no limit.
 	ArchiveCopyBytesPerSecond int64 `prop:"archiveCopyBytesPerSecond" is:"0.. live" unit:"bytes/s"`
-	// SkipLostArchives: If true, consumers may skip archived messages of which no intact copy is left. It applies with
-	// haAckRule=majority.
+	// SkipLostArchives: If true, consumers may skip archived messages of which no intact copy is left, and damaged
+	// records of the commit log that no running replica has. It applies with haAckRule=majority.
 	SkipLostArchives bool `prop:"skipLostArchives" is:"live"`
 
 	// The scrubber, which checks the log and the queues in the background.

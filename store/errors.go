@@ -19,6 +19,8 @@ var (
 	ErrForeignLog = base.ErrForeignLog
 	// ErrNotSlave answers AppendLog and TruncateLog while the store takes messages itself.
 	ErrNotSlave = base.ErrNotSlave
+	// ErrNoCopy is what a RepairSource answers when all other replicas have answered, and none of their copies was accepted.
+	ErrNoCopy = base.ErrNoCopy
 	// ErrNoReplica is what a RepairSource answers when the broker neither has nor expects a replica.
 	ErrNoReplica = base.ErrNoReplica
 )

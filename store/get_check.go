@@ -12,7 +12,8 @@ func (g *getter) skip(e queue.Ref, state queue.EntryState) bool {
 	if g.res.Count > 0 {
 		return false
 	}
-	g.suspect = state != queue.EntryGone || g.s.repairs.AwaitsEntry(e) || g.s.repairs.RestoredBytes() != g.restored
+	g.suspect = state != queue.EntryGone || g.s.repairs.AwaitsEntry(g.head.QueueKey, e) ||
+		g.s.repairs.RestoredBytes() != g.restored
 	if g.suspect {
 		return false
 	}

@@ -8,16 +8,16 @@ import (
 )
 
 // matchEntry judges by the entry and, where that has an address, its unit. tagsKnown is false if the record has to tell:
-// the unit is lost, or it is a batch without tags of its own (see matchTags).
+// the unit or the record is lost, or it is a batch without tags of its own (see matchTags).
 func (g *getter) matchEntry(filter MessageFilter, tagsCode int64, u *queue.Unit) (match, tagsKnown bool) {
 	if !queue.IsExtAddress(tagsCode) {
 		match = filter.MatchQueueEntry(tagsCode)
-		if !match && tagsCode == 0 && g.head.Kind == base.BatchKind {
+		if !match && (tagsCode == 0 && g.head.Kind == base.BatchKind || tagsCode == record.UnknownTagsCode) {
 			return true, false
 		}
 		return match, true
 	}
-	if u.StoreTimestamp <= 0 {
+	if u.StoreTimestamp <= 0 || u.TagsCode == record.UnknownTagsCode {
 		return true, false
 	}
 	return filter.MatchQueueEntry(u.TagsCode) && (g.filter == nil || g.filter.MatchUnit(u.StoreTimestamp, u.BitMap)), true

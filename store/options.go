@@ -161,6 +161,8 @@ type Options struct {
 	ScrubBytesPerSecond int64
 	// ScrubInterval is the time from the start of one pass to the next (scrubIntervalMillis).
 	ScrubInterval time.Duration // 1 h
+	// StopAtLoss makes reads wait at a lost record of the log until the RepairSource answers ErrNoCopy, and not only for 30 s.
+	StopAtLoss bool
 
 	// Compaction and Tier, unless nil, keep messages when their log file is deleted: the last of each key, and all.
 	Compaction, Tier *ArchiveOptions

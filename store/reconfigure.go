@@ -63,6 +63,7 @@ func (o *Options) tuning() base.Tuning {
 		DeleteFileBatchMax:           o.DeleteFileBatchMax,
 		ScrubBytesPerSecond:          o.ScrubBytesPerSecond,
 		ScrubInterval:                o.ScrubInterval,
+		StopAtLoss:                   o.StopAtLoss,
 	}
 }
 

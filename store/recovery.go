@@ -45,6 +45,7 @@ func (s *MessageStore) recover(in *recovery.Inspection) (err error) {
 	if err := s.recoverQueues(in); err != nil {
 		return err
 	}
+	s.repairs.NoteReplay(min(s.repairs.ReplayedFrom, int64(s.reput.where())))
 	s.reads.setUp(s.o, s.cl.MaxOffset())
 	s.readAhead.Share.Bytes, s.readAhead.Share.Millis = coldPercent*s.reads.memoryPercent, s.o.Clock.Millis
 	s.log.Info("store recovered", "clean", in.Clean, "scannedFrom", in.From, "end", end, "shownTo", s.reput.where(),

@@ -2,6 +2,7 @@ package store
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"sync"
@@ -89,7 +90,7 @@ func (s *MessageStore) Lead() error {
 	if _, err := s.cutTail(); err != nil {
 		return err
 	}
-	if err := s.LimitDeletions(); err != nil {
+	if err := errors.Join(s.repairs.NoteUnconfirmed(), s.LimitDeletions()); err != nil {
 		return err
 	}
 	if err := s.queues.ResumeNumbering(s.reput.where); err != nil {
@@ -296,6 +297,10 @@ func (s *MessageStore) ReadLog(from PhyOffset, maxBytes int) (seg zerocopy.Segme
 // RepairSource fetches n bytes of the CommitLog, at most 1 MiB, from replicas that have the same range in the same epoch.
 // It offers the copy of each to accept, always in the same order, until that returns true. Otherwise it fails.
 type RepairSource func(ctx context.Context, from PhyOffset, n int, accept func([]byte) bool) error
+
+// AwaitsQueueEnds tells, with StopAtLoss, that a lost record which a replica may still supply can be the last one of a queue
+// that does not know of it. As a master, the store would give its queue offset to another message.
+func (s *MessageStore) AwaitsQueueEnds() bool { return s.repairs.AwaitsQueueEnds() }
 
 // SetRepairSource has damaged parts of the log fetched from replicas.
 func (s *MessageStore) SetRepairSource(source RepairSource) {

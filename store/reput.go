@@ -56,6 +56,8 @@ type reputMessageService struct {
 	// wrote is called after entries were written.
 	wrote   func()
 	arrived func([]Arrival) // Listener.Arrived; it runs under mu, so it must not wait for a put
+	// copiedLoss hears of each tombstone that a slave dispatches.
+	copiedLoss func(base.Range)
 
 	position   atomic.Int64 // every record before it has its entry
 	needs      atomic.Int64 // end of the next record, when what may be shown ended within it
@@ -251,6 +253,9 @@ func (s *reputMessageService) writeEntries(end PhyOffset) (err error) {
 			(s.cl.Following() || int64(s.record.PhyOffset) < s.inherited.Load())
 		if applied && !s.mayWait {
 			return errListenerWaits
+		}
+		if d := &s.record; d.IsLoss() && s.cl.Following() {
+			s.copiedLoss(base.Range{From: int64(d.PhyOffset), To: int64(d.PhyOffset) + int64(d.Size)})
 		}
 		if s.record.Consumable() {
 			if err := s.table.Add(&s.record, s.mayWait, s.added); err != nil {

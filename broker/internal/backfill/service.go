@@ -109,6 +109,9 @@ func (svc *Service) Close() error { return svc.client.Close() }
 
 var errNoSnapshot = errors.New("this replica lacks a snapshot of the tables and of the queues' ends")
 
+var errDamagedLog = errors.New("this replica lacks damaged records of its log, which another member may have; " +
+	"start all members, or set skipLostArchives=true to give those records up")
+
 // Lacks returns why this replica is not complete, or nil. It asks no other server.
 func (svc *Service) Lacks() error {
 	if err := svc.fill.LacksTier(); err != nil {
@@ -117,6 +120,8 @@ func (svc *Service) Lacks() error {
 	switch gap := svc.fill.Gap(); {
 	case gap.QueueEnds, !svc.tablesCount.Load() && svc.lacksImage():
 		return errNoSnapshot
+	case svc.o.Store.AwaitsQueueEnds():
+		return errDamagedLog
 	case gap.Archive || svc.missing.Load():
 		lack := errors.New("this replica lacks archived messages from before its log")
 		if n := svc.remaining.Load(); n > 0 {

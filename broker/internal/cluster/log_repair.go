@@ -23,6 +23,7 @@ const (
 
 var (
 	errNoCopy      = errors.New("broker: no replica has offered an intact copy")
+	errLacksRange  = errors.New("broker: this replica lacks the range")
 	errNotCompared = errors.New("broker: the slave has not compared its log with the master's")
 )
 
@@ -34,7 +35,8 @@ type ReadLogHeader struct {
 	Epochs    string          `ext:"epochs"` // of the range, in the asker's log
 }
 
-// FetchLog is the store's repair source. A slave asks its master, and a master its slaves.
+// FetchLog is the store's repair source. A slave asks its master, and a master its slaves. In a quorum it then asks every
+// member at its address, which needs no master, and answers store.ErrNoCopy if they all lack the range.
 func (node *Node) FetchLog(ctx context.Context, from store.PhyOffset, n int, accept func([]byte) bool) error {
 	if !node.ExpectsReplica() {
 		return store.ErrNoReplica
@@ -44,19 +46,37 @@ func (node *Node) FetchLog(ctx context.Context, from store.PhyOffset, n int, acc
 		return err
 	}
 	failures := []error{errNoCopy}
-	for _, call := range node.replicaCalls() {
+	ask := func(call replicaCall) (accepted, answered bool) {
 		req := codec.NewRequest(codec.ReqReadCommitLog)
 		codec.EncodeHeader(req, &ReadLogHeader{Group: node.GroupName(), PhyOffset: from, Size: int32(n), Epochs: epochs})
 		resp, err := call(ctx, req)
 		if err == nil {
-			err = client.Check(req, resp)
-		}
-		if err == nil && len(resp.Body) == n && accept(resp.Body) {
-			return nil
+			err, answered = client.Check(req, resp), resp.Code == codec.RespSuccess || resp.Code == codec.RespQueryNotFound
 		}
 		failures = append(failures, err)
+		return err == nil && len(resp.Body) == n && accept(resp.Body), answered
 	}
-	return errors.Join(failures...)
+	for _, call := range node.replicaCalls() {
+		if accepted, _ := ask(call); accepted {
+			return nil
+		}
+	}
+	if node.haLive().Majority <= 1 {
+		return errors.Join(failures...)
+	}
+	members, err := replicaGroup{node}.Members(ctx)
+	allAnswered := err == nil
+	for _, addr := range members {
+		accepted, answered := ask(node.callAt(addr))
+		if accepted {
+			return nil
+		}
+		allAnswered = allAnswered && answered
+	}
+	if allAnswered {
+		return store.ErrNoCopy
+	}
+	return errors.Join(append(failures, err)...)
 }
 
 // ExpectsReplica reports whether another broker should have a copy of the log.
@@ -69,9 +89,7 @@ type replicaCall func(context.Context, *codec.Command) (*codec.Command, error)
 // replicaCalls returns one call for each replica that can be asked now, in a stable order.
 func (node *Node) replicaCalls() (calls []replicaCall) {
 	if addr := node.master(); addr != "" {
-		return []replicaCall{func(ctx context.Context, req *codec.Command) (*codec.Command, error) {
-			return node.o.Registrar.Client().Call(ctx, addr, req)
-		}}
+		return []replicaCall{node.callAt(addr)}
 	}
 	for _, f := range node.followers.list() {
 		calls = append(calls, func(ctx context.Context, req *codec.Command) (*codec.Command, error) {
@@ -79,6 +97,14 @@ func (node *Node) replicaCalls() (calls []replicaCall) {
 		})
 	}
 	return calls
+}
+
+func (node *Node) callAt(addr string) replicaCall {
+	return func(ctx context.Context, req *codec.Command) (*codec.Command, error) {
+		ctx, cancel := context.WithTimeout(ctx, logReadTimeout)
+		defer cancel()
+		return node.o.Registrar.Client().Call(ctx, addr, req)
+	}
 }
 
 // epochsOf names the epochs of a range. Two replicas hold the same bytes there if they name the same epochs. A range without
@@ -104,7 +130,8 @@ func (node *Node) epochsOf(from store.PhyOffset, n int) (string, error) {
 	return strings.Join(names, ","), nil
 }
 
-// ReadLog returns a range of the log for another replica. It may wait for the disk.
+// ReadLog returns a range of the log for another replica. It refuses with QUERY_NOT_FOUND only if this replica is sure to
+// lack the range. It may wait for the disk.
 func (node *Node) ReadLog(h *ReadLogHeader) (data []byte, err error) {
 	switch {
 	case h.PhyOffset < 0 || h.Size < 1 || h.Size > maxLogReadBytes:
@@ -119,8 +146,11 @@ func (node *Node) ReadLog(h *ReadLogHeader) (data []byte, err error) {
 	if err == nil {
 		err = node.checkEpochs(h) // the log may have been cut during the copy
 	}
-	if err != nil {
+	switch {
+	case errors.Is(err, errLacksRange):
 		return nil, refusal.New(codec.RespQueryNotFound, err.Error())
+	case err != nil:
+		return nil, refusal.New(codec.RespServiceNotAvailable, err.Error())
 	}
 	return data, nil
 }
@@ -128,7 +158,7 @@ func (node *Node) ReadLog(h *ReadLogHeader) (data []byte, err error) {
 func (node *Node) checkEpochs(h *ReadLogHeader) error {
 	own, err := node.epochsOf(h.PhyOffset, int(h.Size))
 	if err == nil && own != h.Epochs {
-		return fmt.Errorf("broker: the range has the epochs %q here, not %q", own, h.Epochs)
+		return fmt.Errorf("%w: it has the epochs %q here, not %q", errLacksRange, own, h.Epochs)
 	}
 	return err
 }
@@ -140,7 +170,7 @@ func (node *Node) copyLog(from store.PhyOffset, n int) ([]byte, error) {
 		at := from + store.PhyOffset(segments.Size())
 		seg, ok := node.o.Store.ReadLog(at, n-segments.Size())
 		if !ok {
-			return nil, fmt.Errorf("broker: the log has nothing at %d", at)
+			return nil, fmt.Errorf("%w: the log has nothing at %d", errLacksRange, at)
 		}
 		segments.Add(seg)
 	}

@@ -67,6 +67,9 @@ func (e *Refusal) Unwrap() error { return e.Cause }
 // ErrStoreChanged says that queues were deleted or the log was cut during an audit, so its findings may be wrong.
 var ErrStoreChanged = errors.New("store: the store changed during the check")
 
+// ErrNoCopy is what a RepairSource answers when all other replicas have answered, and none of their copies was accepted.
+var ErrNoCopy = errors.New("store: no replica has an intact copy")
+
 // ErrNoReplica is what a RepairSource answers when the broker neither has nor expects a replica.
 var ErrNoReplica = errors.New("store: there is no replica")
 

@@ -108,6 +108,7 @@ type Tuning struct {
 	DeleteFileBatchMax           int
 	ScrubBytesPerSecond          int64
 	ScrubInterval                time.Duration
+	StopAtLoss                   bool
 
 	replaced chan struct{}
 }

@@ -39,6 +39,18 @@ func (cl *Log) ReadRecord(p codec.PhyOffset, buf []byte) (_ []byte, err error) {
 	return append(buf[:0], rec...), nil
 }
 
+// IsLoss tells whether the tombstone of a lost record takes size bytes at p.
+func (cl *Log) IsLoss(p codec.PhyOffset, size int) bool {
+	defer vfs.CatchFault(vfs.ArmFault(), nil)
+	b, mf, ok := cl.Slice(p, size)
+	if !ok {
+		return false
+	}
+	defer mf.Release()
+	rec, err := record.Parse(b, record.CheckLengths)
+	return err == nil && record.IsLoss(&rec)
+}
+
 // PeekRecord is MessageStore.PeekRecord.
 func (cl *Log) PeekRecord(p codec.PhyOffset, buf []byte) ([]byte, bool) {
 	defer vfs.CatchFault(vfs.ArmFault(), nil)

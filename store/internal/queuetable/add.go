@@ -34,6 +34,36 @@ func (t *Table) Add(d *record.Dispatch, mayWait bool, added queue.AddedFunc) err
 	return err
 }
 
+func (t *Table) AddRestored(d *record.Dispatch, dispatched bool) error {
+	add := func(topic []byte, queueID int32, q, count int64) error {
+		if cq := t.findBytes(topic, queueID); cq != nil {
+			if _, end := cq.Bounds(); q < end {
+				return nil
+			}
+		}
+		free := true
+		t.cl.StopPuts(func() {
+			if cq := t.findBytes(topic, queueID); cq != nil && cq.Next.Load() > q {
+				free = t.cl.Following() // a slave counts anew when it begins to lead
+			} else {
+				t.numberBehind(d, topic, queueID, q, count)
+			}
+		})
+		if !free || !dispatched {
+			return nil
+		}
+		if _, err := t.putTo(topic, queueID, q, d, true); !errors.Is(err, errQueueOrder) && !errors.Is(err, queue.ErrTopicName) {
+			return err
+		}
+		return nil // the check that follows reports it
+	}
+	err := add(d.Topic, d.QueueID, int64(d.QueueOffset), int64(record.InnerCount(d.Properties)))
+	for l := d.LightEntries(); err == nil && t.o.LightDispatch() && l.Next(); {
+		err = add(l.Name, record.LightQueueID, l.Offset, 1)
+	}
+	return err
+}
+
 // putTo adds a record to one queue, as the message of queue offset q.
 func (t *Table) putTo(topic []byte, queueID int32, q int64, d *record.Dispatch, mayWait bool,
 ) (*Queue, error) {

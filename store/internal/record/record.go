@@ -3,6 +3,7 @@ package record
 import (
 	"bytes"
 	"encoding/binary"
+	"math"
 	"strconv"
 
 	"skylark/codec"
@@ -67,6 +68,9 @@ func (d *Dispatch) Read(b []byte, p codec.PhyOffset) bool {
 	return true
 }
 
+// IsLoss tells that it is a tombstone other than a filler, also one whose place is unknown.
+func (d *Dispatch) IsLoss() bool { return d.Lost && !d.Copied || string(d.Topic) == unknownTopic }
+
 // Fill takes what it needs out of rec, whose bytes start at phyOffset p.
 func (d *Dispatch) Fill(rec *codec.Record, p codec.PhyOffset, o *base.Settings) {
 	d.From(rec, p)
@@ -90,6 +94,10 @@ func (d *Dispatch) From(rec *codec.Record, p codec.PhyOffset) {
 	}
 }
 
+// UnknownTagsCode is that of an entry which was made from a tombstone. No tag has it, and no filter may pass over it, since
+// the message may come back from a replica.
+const UnknownTagsCode = math.MaxInt64
+
 // SetTagsCode computes what the ConsumeQueue entry says of the tags.
 func (d *Dispatch) SetTagsCode(o *base.Settings) {
 	tags := d.Scan()
@@ -102,6 +110,8 @@ func (d *Dispatch) SetTagsCode(o *base.Settings) {
 			d.TagsCode = o.DelayTagsCode(level, d.StoreTimestamp)
 			return
 		}
+	} else if d.IsLoss() {
+		d.TagsCode = UnknownTagsCode
 	}
 	if len(tags) > 0 {
 		d.TagsCode = codec.TagsCode(tags)

@@ -37,14 +37,18 @@ type Repairer struct {
 	cancel context.CancelFunc
 	// turn is held by the one read that is repairing.
 	turn chan struct{}
+	// reportedAt is when a read last logged that it waits, by clock.Steady. turn guards it.
+	reportedAt int64
 	// ReplayedFrom is the lowest offset that recovery has walked for the queues.
 	ReplayedFrom int64
 
 	mu       sync.Mutex
 	source   ReplicaSource
 	wanted   []wantedRange
+	searched map[blankRun]bool
 	copying  bool // a missing file arrives, so no consumer's time runs out
 	restarts *restarts
+	failure  error // of the last attempt to get a copy
 
 	damagedRecords, restoredBytes, rebuiltEntries atomic.Int64
 }
@@ -102,7 +106,9 @@ func (r *Repairer) check(from, to int64, prepare func(a *Audit)) (reached int64,
 	if err := a.run(from, to); err != nil {
 		return from, err
 	}
-	r.remember(a.lost)
+	for _, l := range a.lost {
+		r.remember(l.Range)
+	}
 	if len(a.damage) == 0 && len(a.patches) == 0 {
 		return a.end, nil
 	}

@@ -3,7 +3,6 @@ package recovery
 import (
 	"cmp"
 	"errors"
-	"slices"
 
 	"skylark/internal/clock"
 	"skylark/store/internal/base"
@@ -15,7 +14,7 @@ import (
 // nothing, and the next start misses the file again.
 
 // maxAwaitedCopies bounds the attempts for which consumers wait, since every replica's copy of a file may be damaged.
-const maxAwaitedCopies = 2 * maxFetchReplicas
+const maxAwaitedCopies = 8
 
 // AwaitFiles notes the files that an inspection has missed.
 func (r *Repairer) AwaitFiles(in *Inspection) {
@@ -120,15 +119,6 @@ func (r *Repairer) checkFile(name string, in base.Range) error {
 		p += int64(rec.TotalSize)
 	}
 	return log.Err
-}
-
-// update changes a wanted range, under the lock.
-func (r *Repairer) update(in base.Range, change func(w *wantedRange)) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if i := slices.IndexFunc(r.wanted, func(w wantedRange) bool { return w.Range == in }); i >= 0 {
-		change(&r.wanted[i])
-	}
 }
 
 // beginCopy holds the consumers until endCopy, unless the file's copies keep failing. A copy must leave room for the log's

@@ -5,6 +5,7 @@ import (
 	"syscall"
 	"time"
 
+	"skylark/codec"
 	"skylark/internal/clock"
 	"skylark/store/internal/base"
 	"skylark/store/internal/queue"
@@ -31,6 +32,9 @@ func (r *Repairer) RepairEntry(cq queue.Queue, i int64, eager bool) bool {
 		return false
 	}
 	err := r.repairAround(cq, i)
+	if errors.Is(err, errAwaitsReplica) {
+		r.reportWait(cq, i)
+	}
 	<-r.turn
 	if err == nil || errors.Is(err, base.ErrStoreChanged) {
 		return true
@@ -40,6 +44,21 @@ func (r *Repairer) RepairEntry(cq queue.Queue, i int64, eager bool) bool {
 		r.sleep(repairPause)
 	}
 	return false
+}
+
+// reportWait tells the operator, once a minute, of a wait that no timeout ends.
+func (r *Repairer) reportWait(cq queue.Queue, i int64) {
+	now := clock.Steady(r.o.Clock)
+	if !r.stopsAtLoss() || r.reportedAt != 0 && now-r.reportedAt < time.Minute.Milliseconds() {
+		return
+	}
+	r.mu.Lock()
+	failure := r.failure
+	r.mu.Unlock()
+	r.reportedAt = now
+	r.o.Log.Warn("a queue waits for a replica's copy of a damaged record; start all replicas, or set skipLostArchives=true "+
+		"to give the record up", "topic", cq.Info().Topic, "queueId", cq.Info().QueueID, "queueOffset", cq.At(i).Base,
+		"err", failure)
 }
 
 // sleep returns false if the store closes first.
@@ -54,16 +73,21 @@ func (r *Repairer) repairAround(cq queue.Queue, i int64) error {
 	if t.Lookup(cq.Info().Topic, cq.Info().QueueID) != cq || i < cq.Indexes().From || i >= cq.Indexes().To {
 		return base.ErrStoreChanged
 	}
-	if e, state := queue.Examine(r.cl, cq, i, record.CheckLengths); state == queue.EntryGone && r.AwaitsEntry(e.Ref) {
+	k := cq.Info().QueueKey
+	met, state := queue.Examine(r.cl, cq, i, record.CheckLengths)
+	if state == queue.EntryGone && !r.mustSearch(k, met.Ref) && r.AwaitsEntry(k, met.Ref) {
 		// The loss is known. A check would find nothing new, and reads the whole log for a queue without intact entries.
-		if r.restore(placeOf(e.Ref), r.restoreForRead); r.AwaitsEntry(e.Ref) {
+		if r.restore(placeOf(met.Ref), r.restoreForRead); r.AwaitsEntry(k, met.Ref) {
 			return errAwaitsReplica
 		}
 		return nil
 	}
 	entries, log := r.surroundings(cq, i)
 	checkErr := r.checkAll(log)
-	if r.awaited(log) || errors.Is(checkErr, syscall.EIO) {
+	if checkErr == nil && met.IsBlank() {
+		r.noteSearch(k, met.Ref)
+	}
+	if k.Topic != codec.StateTopic && r.awaited(log) || errors.Is(checkErr, syscall.EIO) {
 		if left := r.restore(log, r.restoreForRead); left && r.awaited(log) {
 			return errAwaitsReplica
 		}
@@ -92,7 +116,7 @@ func (r *Repairer) repairAround(cq queue.Queue, i int64) error {
 	}
 	if len(blanks) == 0 {
 		e, state := queue.Examine(r.cl, cq, i, record.CheckLengths)
-		if state == queue.EntryGone && r.AwaitsEntry(e.Ref) {
+		if state == queue.EntryGone && r.AwaitsEntry(k, e.Ref) {
 			return errAwaitsReplica
 		}
 		return nil

@@ -4,37 +4,21 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"math"
 	"slices"
 	"time"
 
 	"skylark/codec"
-	"skylark/internal/clock"
 	"skylark/store/internal/base"
 	"skylark/store/internal/commitlog"
-	"skylark/store/internal/queue"
 	"skylark/store/internal/record"
 )
 
 const (
-	// ReplicaTimeout is how long consumers wait at newly found damage for a replica that may have a copy.
-	ReplicaTimeout = 30 * time.Second
 	// fetchTimeout bounds one request to the replicas, maxFetchBytes its size, maxFetchReplicas the copies tried.
 	fetchTimeout     = 5 * time.Second
 	maxFetchBytes    = 1 << 20
-	maxFetchReplicas = 4
-	// maxWanted bounds the ranges that are asked for between two passes of the scrubber, which finds the rest again.
-	maxWanted = 1024
+	maxFetchReplicas = 8
 )
-
-// wantedRange is a range of lost records that a replica may have.
-type wantedRange struct {
-	base.Range
-	until int64 // consumers wait for it up to this time of clock.Steady; with 0 they never do
-	// copies counts how often it began to arrive as a whole file. noRoom means that a full disk has been reported for it.
-	copies int
-	noRoom bool
-}
 
 // ReplicaSource is store.RepairSource.
 type ReplicaSource func(ctx context.Context, from codec.PhyOffset, n int, accept func([]byte) bool) error
@@ -44,77 +28,6 @@ func (r *Repairer) SetSource(source ReplicaSource) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.source = source
-}
-
-// AwaitReplica notes the damage that an audit has found.
-func (r *Repairer) AwaitReplica(a *Audit) {
-	for _, d := range a.damage {
-		r.want(wantedRange{Range: d.Range, until: clock.Steady(r.o.Clock) + ReplicaTimeout.Milliseconds()})
-	}
-}
-
-// remember notes older tombstones, for which nobody waits.
-func (r *Repairer) remember(lost []record.Lost) {
-	for _, l := range lost {
-		if size := r.cl.Files.FileSize; size-l.To%size == codec.BlankRecordBytes {
-			l.To += codec.BlankRecordBytes // the original blank may have been longer
-		}
-		r.want(wantedRange{Range: l.Range})
-	}
-}
-
-func (r *Repairer) want(w wantedRange) {
-	if r.isWanted(w.Range) {
-		return
-	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if len(r.wanted) == maxWanted {
-		r.wanted = slices.Delete(r.wanted, 0, 1)
-	}
-	r.wanted = append(r.wanted, w)
-	r.wake()
-}
-
-func (r *Repairer) isWanted(in base.Range) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return slices.ContainsFunc(r.wanted, func(w wantedRange) bool { return w.From <= in.From && in.To <= w.To })
-}
-
-// awaited tells whether consumers should still wait for a replica's copy of a part of a range.
-func (r *Repairer) awaited(in base.Range) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.source == nil || len(r.wanted) == 0 {
-		return false
-	}
-	now := clock.Steady(r.o.Clock)
-	return slices.ContainsFunc(r.wanted, func(w wantedRange) bool {
-		return (now < w.until || r.copying && w.until != 0) && w.Overlaps(in)
-	})
-}
-
-// WaitAgain gives the replicas a new ReplicaTimeout, because they had no chance to answer so far.
-func (r *Repairer) WaitAgain() {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	until := clock.Steady(r.o.Clock) + ReplicaTimeout.Milliseconds()
-	for i := range r.wanted {
-		if w := &r.wanted[i]; w.until != 0 {
-			w.until = max(w.until, until)
-		}
-	}
-}
-
-// RestoredBytes grows before a wait ends. So a read can tell that what it saw as lost may be back.
-func (r *Repairer) RestoredBytes() int64 { return r.restoredBytes.Load() }
-
-// Forget stops asking for what overlaps a range.
-func (r *Repairer) Forget(in base.Range) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.wanted = slices.DeleteFunc(r.wanted, func(w wantedRange) bool { return w.Overlaps(in) })
 }
 
 // restore asks the replicas for the wanted ranges that overlap in. It returns whether any is still wanted.
@@ -133,13 +46,16 @@ func (r *Repairer) restore(in base.Range, fetch func(ReplicaSource, base.Range) 
 		}
 		left = true
 		r.o.Log.Debug("no replica has repaired the commit log", "phyOffset", w.From, "err", err)
-		if errors.Is(err, base.ErrNoReplica) {
-			r.mu.Lock()
+		if !w.hopeless && r.stopsAtLoss() && !errors.Is(err, context.DeadlineExceeded) && r.isHopeless(source, w.Range) {
+			r.update(w.Range, func(w *wantedRange) { w.hopeless = true })
+		}
+		r.mu.Lock()
+		if r.failure = err; errors.Is(err, base.ErrNoReplica) {
 			for i := range r.wanted {
 				r.wanted[i].until = 0
 			}
-			r.mu.Unlock()
 		}
+		r.mu.Unlock()
 		if errors.Is(err, base.ErrNoReplica) || errors.Is(err, context.DeadlineExceeded) || r.ctx.Err() != nil {
 			break
 		}
@@ -178,6 +94,9 @@ func (r *Repairer) restoreRange(source ReplicaSource, in base.Range) error {
 
 // restored ends the wait for a range that has its bytes again. Its entries come first, or consumers would skip blank ones.
 func (r *Repairer) restored(in base.Range) error {
+	if err := r.extendQueues(in); err != nil {
+		return err
+	}
 	err := base.ErrStoreChanged
 	for errors.Is(err, base.ErrStoreChanged) && r.isWanted(in) {
 		err = r.checkAll(base.Range{From: in.From, To: min(in.To, int64(r.dispatched()))})
@@ -190,6 +109,24 @@ func (r *Repairer) restored(in base.Range) error {
 	r.o.Log.Warn("damaged part of the commit log restored from a replica", "file", newLogWriter(r.o).Path(in.From),
 		"phyOffset", in.From, "sizeBytes", in.Len())
 	return err
+}
+
+// extendQueues adds restored records to the queues that end before them. A tombstone names no light queues, and may not even
+// name the record's own.
+func (r *Repairer) extendQueues(in base.Range) (err error) {
+	a := auditOf(r.cl, r.queues)
+	a.withoutEntries = true
+	a.visit = func(_ *codec.Record, d *record.Dispatch) bool {
+		d.SetTagsCode(r.o)
+		r.queues.Exclusive(func() {
+			if d.Consumable() && r.isWanted(in) { // a cut ends that
+				err = r.queues.AddRestored(d, d.PhyOffset < r.dispatched())
+			}
+		})
+		return err == nil && r.ctx.Err() == nil
+	}
+	walkErr := a.walk(in.From, in.To)
+	return cmp.Or(err, walkErr, r.ctx.Err())
 }
 
 // replicaLog reads the log of the replica behind the first skip ones, up to end.
@@ -228,16 +165,19 @@ func holdsMessages(log *commitlog.Reader, in base.Range) bool {
 	return p == in.To
 }
 
-// AwaitsEntry is awaited for the lost message of an entry.
-func (r *Repairer) AwaitsEntry(e queue.Ref) bool { return r.awaited(placeOf(e)) }
-
-// placeOf is where the message of an entry lay. A blank entry tells only that it lay after an offset.
-func placeOf(e queue.Ref) base.Range {
-	if e.IsBlank() {
-		return base.Range{From: e.PhyOffset, To: math.MaxInt64}
-	}
-	return base.Range{From: e.PhyOffset, To: e.End()}
+// isHopeless asks whether all other replicas lack the first record of a range. Damaged bytes prove that only if the whole
+// record was fetched.
+func (r *Repairer) isHopeless(source ReplicaSource, in base.Range) bool {
+	ctx, cancel := context.WithTimeout(r.ctx, fetchTimeout)
+	defer cancel()
+	err := source(ctx, codec.PhyOffset(in.From), int(min(in.Len(), maxFetchBytes)), func(offer []byte) (mayBeIntact bool) {
+		if in.Len() == r.cl.Files.FileSize {
+			return true // that replica mends its own file
+		} else if len(offer) >= record.MinBytes && record.BeginsTombstone(offer) {
+			return false
+		}
+		_, err := record.Parse(offer, record.FullCheck(r.o))
+		return err == nil || in.Len() > maxFetchBytes
+	})
+	return errors.Is(err, base.ErrNoCopy) || errors.Is(err, base.ErrNoReplica)
 }
-
-// wake tells that a range is wanted from the replicas.
-func (r *Repairer) wake() { base.Notify(r.wakeup) }

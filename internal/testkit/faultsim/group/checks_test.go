@@ -95,7 +95,9 @@ func (r *rig) compareConfirmedLogs() {
 			continue // its log is whole only after recovery
 		}
 		for at, record := range recordsOf(m, 0, confirmedOffset(m)) {
-			if known, ok := r.confirmed[at]; !ok {
+			if known, ok := r.confirmed[at]; r.damaged[at] {
+				continue
+			} else if !ok {
 				r.confirmed[at] = record
 			} else if !bytes.Equal(record, known) {
 				r.fatalf("logs differ: %v has confirmed %s, where there was %s", m, describe(record), describe(known))

@@ -27,6 +27,8 @@ import (
 const (
 	brokerName = "broker-a"
 	logDir     = "/store/commitlog"
+	// logFileSize is mappedFileSizeCommitLog.
+	logFileSize = 65536
 	// waitLimit is how long a healthy majority may take to serve again, and a healthy group to catch up.
 	waitLimit = 40 * time.Second
 
@@ -84,6 +86,8 @@ type rig struct {
 	leaders map[string]string
 	// confirmed are the records that any broker has confirmed, by their offsets.
 	confirmed map[int64][]byte
+	// damaged are the offsets at which the logs may differ for now.
+	damaged map[int64]bool
 
 	began   time.Time
 	traceMu sync.Mutex
@@ -121,6 +125,7 @@ func runSeed(t *testing.T, seed uint64, controllers int, settings string, f func
 func (r *rig) startGroup(controllers int) {
 	r.masters, r.leaders, r.tier = map[int32]string{}, map[string]string{}, vfs.NewMem()
 	r.confirmed = map[int64][]byte{}
+	r.damaged = map[int64]bool{}
 	for i := range byte(3) {
 		r.brokers = append(r.brokers, r.newMachine(fmt.Sprint("b", i+1), 11+i, brokerPort))
 	}

@@ -182,6 +182,8 @@ func (w *world) chooseFaults() func() {
 		return w.retireAndReturn
 	case n >= 20 && n < 26 && w.reserve && w.has(tiered) && w.has(majority) && w.agedTo > 0:
 		return pick(w.rnd, w.tierLosesObjects, w.tierLosesObjects, w.forgetTierSettings)
+	case n >= 26 && n < 28 && w.has(majority):
+		return w.damageLog
 	case n >= 29:
 		return w.killWithLateLog
 	case n%3 == 0 && w.switching:

@@ -57,7 +57,7 @@ export default {
   'commitCommitLogLeastPages': '设置 transientStorePoolEnable 的写缓冲区要积累多少个 4 KiB 的页，才把它们写入日志文件',
   'commitCommitLogThoroughInterval': '设置最迟多久把 transientStorePoolEnable 的写缓冲区写入日志文件，即使其中的数据很少',
   'commitIntervalCommitLog': '设置把 transientStorePoolEnable 的写缓冲区写入日志文件的间隔',
-  'skipLostArchives': '设为 true 时，消费者可以跳过已经没有完好副本的归档消息。它在 haAckRule=majority 时生效',
+  'skipLostArchives': '设为 true 时，消费者可以跳过已经没有完好副本的归档消息，以及 CommitLog 中所有运行中的副本都没有的损坏记录。它在 haAckRule=majority 时生效',
   'archiveCopyBytesPerSecond': '限制副本从其他副本复制归档消息的速度。0 表示不限制',
   'commitLogMaxBytes': '限制 CommitLog 的大小。超过此值后，最旧的文件会被删除，即使其中还有未读的消息。0 表示不限制',
   'compactionMappedFileSize': '设置压实主题的单个段文件的大小。大于 8 MiB 的值按 8 MiB 处理',

@@ -600,6 +600,7 @@ export default {
   // The slave's reasons
   "this broker is stopping": '此 Broker 正在停止',
   "this broker is no slave, or its master's tables cannot be copied: see its log": '此 Broker 不是从节点，或无法复制其主节点的元数据表；请查看其日志',
+  "this replica lacks damaged records of its log, which another member may have; start all members, or set skipLostArchives=true to give those records up": '此副本的日志中有损坏的记录，而其他成员可能还有这些记录；请启动所有成员，或设置 skipLostArchives=true 放弃这些记录',
   "this replica lacks a snapshot of the tables and of the queues' ends": '此副本缺少元数据表和队列末尾位点的快照',
   "this replica lacks archived messages from before its log": '此副本缺少早于其日志的归档消息',
   "{}; {} bytes are left to copy": '{}；还有 {} 字节待复制',

@@ -1,0 +1,255 @@
+package group
+
+import (
+	"bytes"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"testing"
+	"time"
+
+	"skylark/codec"
+)
+
+// damageRecord spoils the magic code of a record on a stopped broker.
+func (m *machine) damageRecord(at int64) {
+	m.rig.note("damage the record at %d on %v", at, m)
+	sure(0, m.disk.Corrupt(logFile(at-at%logFileSize), at%logFileSize+4, 4, func(b []byte) { clear(b) }))
+}
+
+// damagedLog is a stopped quorum whose log has a record of every kind, and a consumer that keeps its offset.
+type damagedLog struct {
+	*rig
+	owed    map[string]bool
+	retried bool // the open delivery has returned
+	from    slot
+	half    *codec.Command // the answer to its send
+}
+
+// waitingPops have a delivery open when the group stops.
+var waitingPops = popper{group: "poppers", topic: "popped", invisible: 5 * time.Second}
+
+// withDamagedLog damages the last record of a topic on the first brokers.
+func withDamagedLog(t *testing.T, damagedTopic string, copies int, f func(d *damagedLog)) {
+	singleRun(t, majority+syncFlush+guarded, func(r *rig, master *machine) {
+		d := &damagedLog{rig: r, owed: map[string]bool{}, from: slot{topic: topic}}
+		r.must(master, putTopic(waitingPops.topic, 1))
+		r.must(master, putGroup(waitingPops.group, 16))
+		r.awaitSync()
+		r.observer.callAt(master, waitingPops.pop(1)) // the group starts here
+		r.must(master, r.newMessage(plain, waitingPops.topic, 0).request())
+		r.must(master, waitingPops.pop(1))
+		for _, k := range []kind{plain, plain, delayed, timed, half} {
+			m := r.newMessage(k, topic, 0)
+			d.owed[m.body], d.half = true, r.must(master, m.request())
+		}
+		d.stop(r.brokers...)
+		records := recordsOf(master, 0, math.MaxInt64)
+		for _, at := range slices.Backward(slices.Sorted(maps.Keys(records))) {
+			if string(sure(codec.ParseRecord(records[at], false)).Topic) == damagedTopic {
+				for _, m := range r.brokers[:copies] {
+					m.damageRecord(at)
+				}
+				f(d)
+				return
+			}
+		}
+		r.fatalf("the log has no record of %s", damagedTopic)
+	})
+}
+
+// stop leaves the damage out of the part of the log that the next start reads.
+func (d *damagedLog) stop(machines ...*machine) {
+	master := d.awaitService()
+	elapse(100 * time.Millisecond)
+	for _, m := range machines {
+		if m != master {
+			m.stop()
+		}
+	}
+	master.stop()
+}
+
+// consume lets the producer commit, and the consumers take what they can get, for two minutes.
+func (d *damagedLog) consume() {
+	for range 12 {
+		master := d.awaitService()
+		d.observer.callAt(master, endTransaction(topic, d.half, codec.SysFlagTransactionCommit))
+		for _, got := range d.readQueue(master, consumers, d.from) {
+			delete(d.owed, got.body)
+			d.from.offset = got.at.offset + 1
+		}
+		d.retried = d.retried || len(d.deliveries(d.observer.callAt(master, waitingPops.pop(1)))) > 0
+		elapse(10 * time.Second)
+	}
+}
+
+var damagedTopics = []string{topic, codec.ScheduleTopic, codec.TimerTopic, codec.HalfTopic, waitingPops.topic}
+
+// The two that have the damage serve meanwhile, and are restarted after they have marked the record as lost.
+func TestNothingPassesADamagedRecordWhileItsLastCopyIsAway(t *testing.T) {
+	t.Parallel()
+	for _, name := range damagedTopics {
+		t.Run(name, func(t *testing.T) {
+			withDamagedLog(t, name, 2, func(d *damagedLog) {
+				for range 2 {
+					d.brokers[0].start()
+					d.brokers[1].start()
+					d.consume()
+					d.stop(d.brokers[:2]...)
+				}
+				for _, m := range d.brokers {
+					m.start()
+				}
+				if d.consume(); len(d.owed) > 0 || !d.retried {
+					d.fatalf("message lost: %v; the open delivery has returned: %v", d.owed, d.retried)
+				}
+				d.expectEqualReplicas(d.awaitSync())
+			})
+		})
+	}
+}
+
+func TestRecordOfWhichNoReplicaHasACopyIsGivenUp(t *testing.T) {
+	t.Parallel()
+	for _, name := range damagedTopics {
+		t.Run(name, func(t *testing.T) {
+			withDamagedLog(t, name, 3, func(d *damagedLog) {
+				for _, m := range d.brokers {
+					m.start()
+				}
+				for _, m := range d.brokers {
+					d.makeMaster(m)
+					if d.consume(); len(d.owed) > 1 {
+						d.fatalf("stalled: %v does not deliver %v", m, d.owed)
+					}
+					d.expectOnlyTheLastOwed(m)
+				}
+			})
+		})
+	}
+}
+
+// Recovery makes the newest queue entries again, and cannot tell all queues that a damaged record belongs to.
+func TestReplicaThatRecoveredADamagedRecordLeadsOnlyWithItsCopy(t *testing.T) {
+	t.Parallel()
+	for _, copies := range []int{2, 3} {
+		singleRun(t, majority+syncFlush+guarded+keyValueQueues, func(r *rig, master *machine) {
+			r.awaitSync()
+			_, at := stored(r.must(master, r.newMessage(plain, topic, 0).request()))
+			r.awaitService()
+			elapse(10 * time.Millisecond)
+			r.cutPower(r.brokers...)
+			for _, m := range r.brokers[:copies] {
+				m.damageRecord(int64(at))
+			}
+			r.brokers[0].start()
+			r.brokers[1].start()
+			if elapse(5 * time.Minute); r.servingMaster(r.observer.lookUp()) != nil {
+				r.fatalf("wrong master: one serves without the record at %d", at)
+			}
+			r.brokers[2].start()
+			if elapse(2 * time.Minute); copies == 3 {
+				r.awaitSync()
+				return
+			}
+			for _, m := range r.brokers {
+				r.makeMaster(m)
+				r.must(m, r.newMessage(plain, topic, 0).request())
+			}
+			if got := r.readQueue(r.awaitSync(), consumers, slot{topic: topic}); len(got) != 4 {
+				r.fatalf("message lost: the queue has %d of 4", len(got))
+			}
+		})
+	}
+}
+
+// The record is at the end of the log, where no checkpoint says that it was confirmed.
+func TestDamagedStateRecordLosesNoChange(t *testing.T) {
+	t.Parallel()
+	for _, damaged := range [][]int{{0}, {1}, {2}, {0, 1}, {0, 2}, {1, 2}} {
+		t.Run(fmt.Sprint(damaged), func(t *testing.T) {
+			singleRun(t, majority+syncFlush, func(r *rig, master *machine) {
+				r.awaitSync()
+				r.must(master, putTopic("newest", 1))
+				elapse(10 * time.Millisecond)
+				r.cutPower(r.brokers...)
+				for at, record := range recordsOf(master, 0, math.MaxInt64) {
+					for _, i := range damaged {
+						if bytes.Contains(record, []byte("newest")) {
+							r.brokers[i].damageRecord(at)
+						}
+					}
+				}
+				for _, m := range r.brokers {
+					m.start()
+				}
+				r.must(r.awaitService(), r.newMessage(plain, "newest", 0).request())
+				r.expectEqualReplicas(r.awaitSync())
+			})
+		})
+	}
+}
+
+// damageLog spoils a confirmed record on one or two brokers, while one that has it stays away for longer than any timeout.
+func (w *world) damageLog() {
+	w.pass(w.someTime())
+	w.awaitSync()
+	away := pick(w.rnd, w.brokers...)
+	others := w.others(away)
+	away.kill()
+	records := recordsOf(away, max(w.agedTo, others[0].logFiles()[0], others[1].logFiles()[0]),
+		min(confirmedOffset(away), confirmedOffset(others[0]), confirmedOffset(others[1])))
+	places := slices.DeleteFunc(slices.Sorted(maps.Keys(records)), func(at int64) bool {
+		return string(sure(codec.ParseRecord(records[at], false)).Topic) == codec.StateTopic // two such replicas elect nobody
+	})
+	if len(places) == 0 {
+		return
+	}
+	at := places[max(len(places)-1-w.rnd.IntN(20), 0)]
+	w.damaged[at] = true
+	defer delete(w.damaged, at)
+	for _, m := range others[:1+w.rnd.IntN(2)] {
+		m.kill()
+		m.damageRecord(at)
+		m.start()
+	}
+	w.pass(pick(w.rnd, time.Second, 40*time.Second))
+	away.start()
+	if !within(3*time.Minute, func() bool {
+		return !slices.ContainsFunc(others, func(m *machine) bool {
+			now, ok := recordsOf(m, at-at%logFileSize, at-at%logFileSize+logFileSize)[at]
+			return m.logFiles()[0] <= at && (!ok || !bytes.Equal(now, records[at]))
+		})
+	}) {
+		w.fatalf("message lost: %s is not restored", describe(records[at]))
+	}
+}
+
+// expectOnlyTheLastOwed checks that messages of all kinds still arrive.
+func (d *damagedLog) expectOnlyTheLastOwed(master *machine) {
+	lost := maps.Clone(d.owed)
+	for _, k := range []kind{plain, delayed, timed, half} {
+		m := d.newMessage(k, topic, 0)
+		d.owed[m.body], d.half = true, d.must(master, m.request())
+	}
+	if d.consume(); !maps.Equal(d.owed, lost) {
+		d.fatalf("stalled: %v does not deliver %v", master, d.owed)
+	}
+}
+
+func TestOperatorGivesUpADamagedRecordWhoseLastCopyIsAway(t *testing.T) {
+	t.Parallel()
+	withDamagedLog(t, topic, 2, func(d *damagedLog) {
+		d.brokers[0].start()
+		d.brokers[1].start()
+		if d.consume(); len(d.owed) != 4 {
+			d.fatalf("message skipped: the consumer lacks only %v", d.owed)
+		}
+		d.must(d.awaitService(), skipLostRequest())
+		if d.consume(); len(d.owed) != 1 {
+			d.fatalf("stalled: the consumer lacks %v", d.owed)
+		}
+	})
+}

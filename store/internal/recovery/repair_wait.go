@@ -1,0 +1,218 @@
+package recovery
+
+import (
+	"math"
+	"slices"
+	"time"
+
+	"skylark/codec"
+	"skylark/internal/clock"
+	"skylark/store/internal/base"
+	"skylark/store/internal/queue"
+)
+
+// Readers wait at a lost record while a replica may still supply it. With StopAtLoss they wait until every replica has said
+// that it has no copy. That needs no memory of earlier runs, since each tombstone is awaited until it is known to be
+// hopeless. Without StopAtLoss they wait only at newly found damage, and for ReplicaTimeout.
+
+const (
+	// ReplicaTimeout is how long consumers wait without StopAtLoss.
+	ReplicaTimeout = 30 * time.Second
+	// maxWanted bounds the ranges that are asked for between two passes of the scrubber, which finds the rest again.
+	maxWanted = 1024
+)
+
+// wantedRange is a range of lost records that a replica may have.
+type wantedRange struct {
+	base.Range
+	// until is the time of clock.Steady at which ReplicaTimeout ends.
+	until int64
+	// tombstone means that the range is that of a tombstone, and no newly found damage.
+	tombstone bool
+	// hopeless means that no replica has a copy. They are still asked, since one may get it from a backup.
+	hopeless bool
+	// dispatched means that the queues got their entries while the range was lost, so they may end too early.
+	dispatched bool
+	// copies counts how often it began to arrive as a whole file. noRoom means that a full disk has been reported for it.
+	copies int
+	noRoom bool
+}
+
+// blankRun names consecutive blank entries of a queue by the end of the record before them.
+type blankRun struct {
+	base.QueueKey
+	after int64
+}
+
+func (r *Repairer) stopsAtLoss() bool { return r.o.Live().StopAtLoss }
+
+// AwaitReplica notes the damage and the tombstones that an audit has found.
+func (r *Repairer) AwaitReplica(a *Audit) {
+	for _, l := range a.lost {
+		r.remember(l.Range)
+	}
+	for _, d := range a.damage {
+		r.want(wantedRange{Range: d.Range, until: clock.Steady(r.o.Clock) + ReplicaTimeout.Milliseconds()})
+	}
+}
+
+// remember is want for a tombstone.
+func (r *Repairer) remember(in base.Range) wantedRange {
+	if size := r.cl.Files.FileSize; size-in.To%size == codec.BlankRecordBytes {
+		in.To += codec.BlankRecordBytes // the original blank may have been longer
+	}
+	return r.want(wantedRange{Range: in, tombstone: true})
+}
+
+// want returns the range that stands for w from now on. A tombstone is asked for by itself, also within wider damage,
+// because each replica may have only some of those records.
+func (r *Repairer) want(w wantedRange) wantedRange {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, known := range r.wanted {
+		if known.Range == w.Range || known.contains(w.Range) && !w.tombstone {
+			return known
+		}
+	}
+	if len(r.wanted) == maxWanted {
+		i := max(slices.IndexFunc(r.wanted, func(w wantedRange) bool { return w.tombstone }), 0)
+		r.wanted = slices.Delete(r.wanted, i, i+1)
+	}
+	r.wanted = append(r.wanted, w)
+	r.wake()
+	return w
+}
+
+func (w wantedRange) contains(in base.Range) bool { return w.From <= in.From && in.To <= w.To }
+
+func (r *Repairer) isWanted(in base.Range) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.ContainsFunc(r.wanted, func(w wantedRange) bool { return w.contains(in) })
+}
+
+// update changes a wanted range, under the lock.
+func (r *Repairer) update(in base.Range, change func(w *wantedRange)) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if i := slices.IndexFunc(r.wanted, func(w wantedRange) bool { return w.Range == in }); i >= 0 {
+		change(&r.wanted[i])
+	}
+}
+
+// Forget stops asking for what overlaps a range.
+func (r *Repairer) Forget(in base.Range) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.wanted = slices.DeleteFunc(r.wanted, func(w wantedRange) bool { return w.Overlaps(in) })
+}
+
+// wake tells that a range is wanted from the replicas.
+func (r *Repairer) wake() { base.Notify(r.wakeup) }
+
+// WaitAgain gives the replicas a new ReplicaTimeout, because they had no chance to answer so far.
+func (r *Repairer) WaitAgain() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	until := clock.Steady(r.o.Clock) + ReplicaTimeout.Milliseconds()
+	for i := range r.wanted {
+		if w := &r.wanted[i]; w.until != 0 {
+			w.until = max(w.until, until)
+		}
+	}
+}
+
+// RestoredBytes grows before a wait ends. So a read can tell that what it saw as lost may be back.
+func (r *Repairer) RestoredBytes() int64 { return r.restoredBytes.Load() }
+
+// awaited tells whether consumers should still wait for a replica's copy of a part of a wanted range.
+func (r *Repairer) awaited(in base.Range) bool {
+	stops, start := r.stopsAtLoss(), int64(r.cl.MinOffset())
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.source == nil || len(r.wanted) == 0 {
+		return false
+	}
+	now := clock.Steady(r.o.Clock)
+	return slices.ContainsFunc(r.wanted, func(w wantedRange) bool {
+		return (now < w.until && !w.hopeless || r.copying && w.until != 0 || stops && !w.hopeless) &&
+			w.To > start && w.Overlaps(in)
+	})
+}
+
+// AwaitsEntry is awaited for the lost message of an entry. Nobody waits for a state record: a snapshot replaces it, and
+// a replica cannot lead until it has one.
+func (r *Repairer) AwaitsEntry(k base.QueueKey, e queue.Ref) bool {
+	switch {
+	case k.Topic == codec.StateTopic:
+		return false
+	case e.IsBlank():
+		return r.mustSearch(k, e) || r.awaited(placeOf(e))
+	case r.stopsAtLoss() && r.cl.IsLoss(codec.PhyOffset(e.PhyOffset), int(e.Size)):
+		return !r.remember(placeOf(e)).hopeless
+	}
+	return r.awaited(placeOf(e))
+}
+
+// NoteReplay says that the queues have got, or will get, their entries from an offset on from the log as it is now.
+func (r *Repairer) NoteReplay(from int64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for i := range r.wanted {
+		r.wanted[i].dispatched = r.wanted[i].dispatched || r.wanted[i].To > from
+	}
+}
+
+// NoteUnconfirmed is NoteReplay for the part of the log that is not dispatched, which a slave has copied without reading it.
+func (r *Repairer) NoteUnconfirmed() error {
+	if !r.stopsAtLoss() {
+		return nil
+	}
+	a, from := auditOf(r.cl, r.queues), int64(r.dispatched())
+	a.withoutEntries = true
+	if err := a.walk(from, r.cl.RecordBoundary()); err != nil {
+		return err
+	}
+	r.AwaitReplica(a)
+	r.NoteReplay(from)
+	return nil
+}
+
+// NoteDispatch is NoteReplay for a tombstone that a slave has copied. It does not wait.
+func (r *Repairer) NoteDispatch(in base.Range) {
+	r.update(r.remember(in).Range, func(w *wantedRange) { w.dispatched = true })
+}
+
+// AwaitsQueueEnds is MessageStore.AwaitsQueueEnds.
+func (r *Repairer) AwaitsQueueEnds() bool {
+	stops, start := r.stopsAtLoss(), int64(r.cl.MinOffset())
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return stops && slices.ContainsFunc(r.wanted, func(w wantedRange) bool {
+		return w.dispatched && !w.hopeless && w.To > start
+	})
+}
+
+// mustSearch tells that the log around a blank entry has yet to be searched for tombstones.
+func (r *Repairer) mustSearch(k base.QueueKey, e queue.Ref) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return e.IsBlank() && r.stopsAtLoss() && !r.searched[blankRun{k, e.PhyOffset}]
+}
+
+func (r *Repairer) noteSearch(k base.QueueKey, e queue.Ref) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.searched == nil || len(r.searched) == maxWanted {
+		r.searched = map[blankRun]bool{}
+	}
+	r.searched[blankRun{k, e.PhyOffset}] = true
+}
+
+// placeOf is where the message of an entry lay. A blank entry tells only that it lay after an offset.
+func placeOf(e queue.Ref) base.Range {
+	if e.IsBlank() {
+		return base.Range{From: e.PhyOffset, To: math.MaxInt64}
+	}
+	return base.Range{From: e.PhyOffset, To: e.End()}
+}

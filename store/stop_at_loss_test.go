@@ -1,0 +1,155 @@
+package store
+
+import (
+	"context"
+	"fmt"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"skylark/codec"
+	"skylark/internal/vfs"
+	"skylark/store/internal/base"
+	"skylark/store/internal/recovery"
+)
+
+// quorum is the other replicas of a store with StopAtLoss. They answer while up is true.
+type quorum struct {
+	logs []string
+	up   atomic.Bool
+}
+
+func (q *quorum) fetch(_ context.Context, from PhyOffset, n int, accept func([]byte) bool) error {
+	if !q.up.Load() {
+		return ErrNotFound
+	}
+	for _, log := range q.logs {
+		if accept([]byte(log[from:][:n])) {
+			return nil
+		}
+	}
+	return ErrNoCopy
+}
+
+// start opens a store whose scrubber is off, so that it knows only of the damage that recovery or a read has met.
+func (q *quorum) start(t *testing.T, fs vfs.FS, changes ...func(o *Options)) *MessageStore {
+	o, _ := damageOptions(fs)
+	o.StopAtLoss, o.ScrubBytesPerSecond = true, 0
+	for _, change := range changes {
+		change(&o)
+	}
+	s, err := Open(o)
+	require.NoError(t, err)
+	s.SetRepairSource(q.fetch)
+	require.NoError(t, s.Start())
+	t.Cleanup(func() { closeStore(t, s) })
+	return s
+}
+
+func (sp *specimen) log(t *testing.T, damage ...base.Range) string {
+	fs := sp.stopped.CloneAll()
+	for _, r := range damage {
+		corruptLog(t, fs, r, zeroOut)
+	}
+	return logBytes(new(quorum).start(t, fs))
+}
+
+type onlyTag string
+
+func (f onlyTag) MatchQueueEntry(tagsCode int64) bool { return tagsCode == codec.TagsCode([]byte(f)) }
+func (onlyTag) NeedsRecord() bool                     { return false }
+func (onlyTag) MatchRecord(*codec.Record) bool        { return true }
+
+// reader is a consumer with a tag filter that keeps its offset.
+type reader struct {
+	at    QueueOffset
+	count int
+}
+
+func (r *reader) readFor(s *MessageStore, k base.QueueKey, d time.Duration) {
+	var res GetResult
+	for end := time.Now().Add(d); r.at < s.MaxOffset(k.Topic, k.QueueID) && time.Now().Before(end); r.at = res.NextOffset {
+		s.Get(&GetRequest{Topic: k.Topic, QueueID: k.QueueID, Offset: r.at, MaxMsgs: 32, AllowCold: true,
+			Filter: onlyTag("t")}, &res)
+		r.count += res.Count
+		res.Messages.Release()
+	}
+}
+
+func TestConsumersWaitThroughRestartsForAReplicaThatIsAway(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		sp := newSpecimen(t, 320, nil)
+		log := sp.log(t)
+		bit := func(fs *vfs.MemFS) { corruptLog(t, fs, base.Range{From: 1100, To: 1101}, flipBit) }
+		losses := map[string]func(fs *vfs.MemFS){
+			"bit": bit, "bit with units": bit,
+			"page": func(fs *vfs.MemFS) { corruptLog(t, fs, base.Range{From: 8 << 10, To: 12 << 10}, zeroOut) },
+			"file": func(fs *vfs.MemFS) { require.NoError(t, fs.Remove(logFile(16<<10))) },
+		}
+		for name, lose := range losses {
+			sp.states(t, func(state string, fs *vfs.MemFS) {
+				q, r := &quorum{logs: []string{log}}, reader{}
+				lose(fs)
+				for _, up := range []bool{false, false, true} {
+					s := q.start(t, fs, func(o *Options) { o.EnableConsumeQueueExt = name == "bit with units" })
+					q.up.Store(up)
+					r.readFor(s, specimenQueues[0], 2*recovery.ReplicaTimeout)
+					closeStore(t, s)
+				}
+				require.Equal(t, 80, r.count, "%s, %s", name, state)
+			})
+		}
+	})
+}
+
+func TestOnlyRecordsThatNoReplicaHasAreGivenUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		sp := newSpecimen(t, 320, nil)
+		first, second, third := extent(sp.messages[4]), extent(sp.messages[8]), extent(sp.messages[12])
+		q, r := &quorum{logs: []string{sp.log(t, first, second), sp.log(t, second, third)}}, reader{}
+		q.up.Store(true)
+		corruptLog(t, sp.stopped, base.Range{From: first.From, To: third.To}, zeroOut)
+		r.readFor(q.start(t, sp.stopped), specimenQueues[0], recovery.ReplicaTimeout/2)
+		require.Equal(t, reader{at: 80, count: 79}, r)
+	})
+}
+
+func TestRestoredRecordGetsItsPlaceAtTheEndOfALightQueue(t *testing.T) {
+	const light = codec.LMQPrefix + "light"
+	withLight := func(o *Options) { o.EnableLmq, o.EnableMultiDispatch = true, true }
+	put := func(s *MessageStore, properties string) *codec.Message {
+		m := testMessage("T", 0, "body")
+		m.Properties = []byte("TAGS\x01t\x02" + properties)
+		require.Equal(t, PutOK, s.Put(m).Status)
+		awaitDispatch(t, s)
+		return m
+	}
+	toLight := fmt.Sprintf("%s\x01%s\x02", codec.PropInnerMultiDispatch, light)
+	for _, slave := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			fs, q := vfs.NewMem(), new(quorum)
+			s := q.start(t, fs, withLight)
+			put(s, toLight)
+			damaged := extent(put(s, toLight))
+			put(s, "")
+			q.logs = []string{logBytes(s)}
+			fs = fs.CloneAll()
+			corruptLog(t, fs, base.Range{From: damaged.From + 90, To: damaged.From + 91}, flipBit)
+			if s = q.start(t, fs, withLight); slave {
+				s.Follow()
+			}
+			require.True(t, s.AwaitsQueueEnds())
+			q.up.Store(true)
+			elapse(recovery.MaxRestoreDelay)
+			require.False(t, s.AwaitsQueueEnds())
+			require.NoError(t, s.Lead())
+			put(s, toLight)
+			var r reader
+			r.readFor(s, base.QueueKey{Topic: light}, time.Second)
+			require.Equal(t, reader{at: 3, count: 3}, r)
+		})
+	}
+}
