@@ -20,9 +20,11 @@ import (
 type quorum struct {
 	logs []string
 	up   atomic.Bool
+	// silent means that one more replica never answers.
+	silent bool
 }
 
-func (q *quorum) fetch(_ context.Context, from PhyOffset, n int, accept func([]byte) bool) error {
+func (q *quorum) fetch(ctx context.Context, from PhyOffset, n int, accept func([]byte) bool) error {
 	if !q.up.Load() {
 		return ErrNotFound
 	}
@@ -30,6 +32,10 @@ func (q *quorum) fetch(_ context.Context, from PhyOffset, n int, accept func([]b
 		if accept([]byte(log[from:][:n])) {
 			return nil
 		}
+	}
+	if q.silent {
+		<-ctx.Done()
+		return ctx.Err()
 	}
 	return ErrNoCopy
 }
@@ -152,4 +158,21 @@ func TestRestoredRecordGetsItsPlaceAtTheEndOfALightQueue(t *testing.T) {
 			require.Equal(t, reader{at: 3, count: 3}, r)
 		})
 	}
+}
+
+func TestSilentReplicaHoldsUpNeitherReadsNorOtherRepairs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		sp := newSpecimen(t, 40, nil)
+		unique, shared := extent(sp.messages[4]), extent(sp.messages[9])
+		q := &quorum{logs: []string{sp.log(t, unique)}, silent: true}
+		corruptLog(t, sp.killed, unique, zeroOut)
+		corruptLog(t, sp.killed, shared, zeroOut)
+		q.up.Store(true)
+		s := q.start(t, sp.killed)
+		elapse(recovery.MaxRestoreDelay)
+		require.Equal(t, fmt.Sprint(shared.Len()), s.RuntimeInfo()["restoredLogBytes"])
+		began := time.Now()
+		require.Empty(t, s.QueueEntries("T", 0, 1, 1))
+		require.Zero(t, time.Since(began))
+	})
 }

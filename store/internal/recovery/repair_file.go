@@ -27,19 +27,6 @@ func (r *Repairer) AwaitFiles(in *Inspection) {
 	}
 }
 
-// restoreForRead is restoreRange, but leaves a whole file to the scrubber, because a reader may hold a lock that the rest of
-// the broker needs.
-func (r *Repairer) restoreForRead(source ReplicaSource, in base.Range) error {
-	if in.Len() < r.cl.Files.FileSize {
-		return r.restoreRange(source, in)
-	}
-	if err := probe(r.replicaLog(source, 0, in.To), in); err != nil {
-		return err
-	}
-	r.wake()
-	return errAwaitsReplica
-}
-
 // probe fails unless a replica answers for the start of a range.
 func probe(replica *commitlog.Reader, in base.Range) error {
 	return replica.Read(make([]byte, 1), in.From)

@@ -30,42 +30,71 @@ func (r *Repairer) SetSource(source ReplicaSource) {
 	r.source = source
 }
 
-// restore asks the replicas for the wanted ranges that overlap in. It returns whether any is still wanted.
-func (r *Repairer) restore(in base.Range, fetch func(ReplicaSource, base.Range) error) (left bool) {
+// restore asks the replicas for the wanted ranges that overlap in. It returns whether any is still wanted. After a timeout it
+// leaves out the tombstones for which nobody waits, since they may be many.
+func (r *Repairer) restore(in base.Range, fetch func(ReplicaSource, wantedRange) error) (left bool) {
 	r.Forget(base.Range{From: 0, To: int64(r.cl.MinOffset())})
 	r.mu.Lock()
 	source, wanted := r.source, slices.Clone(r.wanted)
 	r.mu.Unlock()
+	timedOut := false
 	for _, w := range wanted {
-		if source == nil || !w.Overlaps(in) {
+		unheeded := w.hopeless || w.tombstone && !w.dispatched && w.timedOutAt.IsZero()
+		if source == nil || !w.Overlaps(in) || timedOut && unheeded {
 			continue
 		}
-		err := fetch(source, w.Range)
-		if err == nil {
+		err := fetch(source, w)
+		if left = left || err != nil; err == nil || errors.Is(err, errAwaitsReplica) {
 			continue
 		}
-		left = true
-		r.o.Log.Debug("no replica has repaired the commit log", "phyOffset", w.From, "err", err)
-		if !w.hopeless && r.stopsAtLoss() && !errors.Is(err, context.DeadlineExceeded) && r.isHopeless(source, w.Range) {
-			r.update(w.Range, func(w *wantedRange) { w.hopeless = true })
-		}
-		r.mu.Lock()
-		if r.failure = err; errors.Is(err, base.ErrNoReplica) {
-			for i := range r.wanted {
-				r.wanted[i].until = 0
-			}
-		}
-		r.mu.Unlock()
-		if errors.Is(err, base.ErrNoReplica) || errors.Is(err, context.DeadlineExceeded) || r.ctx.Err() != nil {
+		r.noteFailure(source, w, err)
+		timedOut = timedOut || errors.Is(err, context.DeadlineExceeded)
+		if errors.Is(err, base.ErrNoReplica) && !r.stopsAtLoss() || r.ctx.Err() != nil {
 			break
 		}
 	}
 	return left
 }
 
+func (r *Repairer) noteFailure(source ReplicaSource, w wantedRange, err error) {
+	r.o.Log.Debug("no replica has repaired the commit log", "phyOffset", w.From, "err", err)
+	var timedOutAt time.Time
+	if errors.Is(err, context.DeadlineExceeded) {
+		timedOutAt = r.o.Clock.Now()
+	}
+	hopeless := w.hopeless || r.stopsAtLoss() && timedOutAt.IsZero() && r.isHopeless(source, w.Range)
+	r.update(w.Range, func(w *wantedRange) { w.timedOutAt, w.hopeless = timedOutAt, w.hopeless || hopeless })
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.failure = err; errors.Is(err, base.ErrNoReplica) {
+		for i := range r.wanted {
+			r.wanted[i].until = 0
+		}
+	}
+}
+
+// restoreForRead is restoreRange for a reader, who may hold a lock that the rest of the broker needs. It leaves whole files,
+// and ranges for which a replica was silent, to the scrubber.
+func (r *Repairer) restoreForRead(source ReplicaSource, w wantedRange) error {
+	switch {
+	case !w.timedOutAt.IsZero():
+		if r.o.Clock.Now().Sub(w.timedOutAt).Abs() < firstRestoreDelay {
+			return errAwaitsReplica
+		}
+	case w.Len() < r.cl.Files.FileSize:
+		return r.restoreRange(source, w)
+	default:
+		if err := probe(r.replicaLog(source, 0, w.To), w.Range); err != nil {
+			return err
+		}
+	}
+	r.wake()
+	return errAwaitsReplica
+}
+
 // restoreRange writes the first intact copy over a range and gives its records their entries again.
-func (r *Repairer) restoreRange(source ReplicaSource, in base.Range) error {
-	generation := r.queues.Version()
+func (r *Repairer) restoreRange(source ReplicaSource, w wantedRange) error {
+	in, generation := w.Range, r.queues.Version()
 	if !r.isWanted(in) {
 		return nil // restored or cut meanwhile
 	} else if r.cl.Files.Find(in.From) == nil && in.Len() == r.cl.Files.FileSize {
