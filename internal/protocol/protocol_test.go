@@ -14,11 +14,17 @@ func TestLiteRequestsHaveTheTraitsOfPlainOnes(t *testing.T) {
 	require.True(t, Is(codec.ReqPopLiteMessage, LongPoll))
 }
 
-func TestOnlyExpiryIsDecodedAsExpiry(t *testing.T) {
-	const java = "look message by offset failed, 7"
-	require.Equal(t, java, SendBackRemark(7, ErrExpired))
-	require.ErrorIs(t, SendBackCause(java), ErrExpired)
-	for _, remark := range []string{SendBackRemark(7, codec.ErrCorrupt), java + ":EIO", "look message by offset failed, ", ""} {
-		require.NotErrorIs(t, SendBackCause(remark), ErrExpired, remark)
+func TestCauseComesFromTheRemarkOnlyWithoutItsField(t *testing.T) {
+	const expired = "look message by offset failed, 7"
+	remarks := map[string]Cause{expired: Expired, expired + " (corrupt)": "", expired + ":EIO": "", "": "",
+		"look message by offset failed, ": "", "the transaction is not open: it has already ended": InvalidTransaction,
+		"Find prepared transaction message failed": InvalidTransaction, "The producer group wrong": InvalidTransaction,
+		"The transaction state table offset wrong": InvalidTransaction, "The commit log offset wrong": InvalidTransaction}
+	for remark, want := range remarks {
+		resp := &codec.Command{Code: codec.RespSystemError, Remark: remark}
+		require.Equal(t, want, CauseOf(resp), remark)
+		resp.Set(CauseField, "ofALaterRelease")
+		require.EqualValues(t, "ofALaterRelease", CauseOf(resp), remark)
 	}
+	require.Empty(t, CauseOf(&codec.Command{Code: codec.RespNoPermission, Remark: "The producer group wrong"}))
 }

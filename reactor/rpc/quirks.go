@@ -1,8 +1,6 @@
 package rpc
 
 import (
-	"errors"
-
 	"skylark/codec"
 	"skylark/internal/protocol"
 )
@@ -40,7 +38,7 @@ func (q quirk) adapt(resp *codec.Command) *codec.Command {
 	switch {
 	case q == noQuirk || resp.Code == codec.RespSuccess:
 		return resp
-	case q == dropsRetry && errors.Is(protocol.SendBackCause(resp.Remark), protocol.ErrExpired):
+	case q == dropsRetry && protocol.CauseOf(resp) == protocol.Expired:
 		return resp // twenty such messages would take all of the client's workers for ever
 	case q == dropsRetry:
 		return nil

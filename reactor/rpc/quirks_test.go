@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"skylark/codec"
+	"skylark/internal/protocol"
 )
 
 func requestOf(code int, language codec.LanguageCode, version int) *codec.Command {
@@ -110,5 +111,10 @@ func TestQuirksInAFullPool(t *testing.T) {
 func TestSendBackOfAMessageThatIsGone(t *testing.T) {
 	req := requestOf(codec.ReqConsumerSendMsgBack, codec.LanguageGo, goClientVersion)
 	gone := codec.NewResponse(req, codec.RespSystemError, "look message by offset failed, 7")
+	require.Same(t, gone, quirkOf(req).adapt(gone), "RocketMQ sends only the text")
+	gone.Set(protocol.CauseField, string(protocol.Unreadable))
+	require.Nil(t, quirkOf(req).adapt(gone))
+	gone.Remark = "in other words"
+	gone.Set(protocol.CauseField, string(protocol.Expired))
 	require.Same(t, gone, quirkOf(req).adapt(gone))
 }

@@ -3,6 +3,7 @@ package consume
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"math"
 	"math/rand/v2"
 
@@ -43,10 +44,12 @@ func (svc *Service) SendBack(h *codec.ConsumerSendMsgBackRequestHeader, owner st
 	if svc.o.Refers != nil && svc.o.Refers() && (err != nil || !isNamed(&rec, h.OriginMsgID)) {
 		err = errors.New("it is one of the mirror's source")
 	} else if errors.Is(err, store.ErrNotFound) && h.Offset < svc.o.Store.MinPhyOffset() {
-		err = protocol.ErrExpired
+		return 0, &refusal.Error{Code: codec.RespSystemError, Cause: protocol.Expired,
+			Remark: fmt.Sprintf(protocol.SendBackRemark, h.Offset)}
 	}
 	if err != nil {
-		return 0, refusal.New(codec.RespSystemError, protocol.SendBackRemark(h.Offset, err))
+		return 0, &refusal.Error{Code: codec.RespSystemError, Cause: protocol.Unreadable,
+			Remark: fmt.Sprintf(protocol.SendBackRemark+" (%v)", h.Offset, err)}
 	}
 	if svc.o.Store.Hidden(&rec) {
 		return 0, nil // after an error, the client would send a copy itself

@@ -7,6 +7,7 @@ import (
 	"skylark/broker/internal/refusal"
 	"skylark/broker/transaction"
 	"skylark/codec"
+	"skylark/internal/protocol"
 	"skylark/store"
 )
 
@@ -41,14 +42,13 @@ func isUnknownHalf(err error) bool {
 
 // endError gives an error of the transaction engine its response code.
 func endError(err error) error {
-	code := codec.RespSystemError
 	switch {
 	case errors.Is(err, transaction.ErrTooLate):
-		code = codec.RespIllegalOperation
+		return refusal.New(codec.RespIllegalOperation, err.Error())
 	case errors.Is(err, transaction.ErrLoading):
-		code = codec.RespSystemBusy
+		return refusal.New(codec.RespSystemBusy, err.Error())
 	}
-	return refusal.New(code, err.Error())
+	return &refusal.Error{Code: codec.RespSystemError, Remark: err.Error(), Cause: protocol.InvalidTransaction}
 }
 
 // KeepTransactionOpen records that the producer of a half message does not know the outcome yet.

@@ -4,6 +4,8 @@ import (
 	"skylark/broker/internal/refusal"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/protocol"
+	"skylark/internal/shared/resperr"
 	"skylark/internal/wording"
 	"skylark/reactor"
 	"skylark/reactor/rpc"
@@ -32,7 +34,13 @@ func failuref(code int, format string, args ...any) response {
 }
 
 // result is the response for the error of a service, which may be nil.
-func result(err error) response { return failure(refusal.Of(err)).worded(err) }
+func result(err error) response {
+	resp := failure(refusal.Of(err)).worded(err)
+	if cause := resperr.CauseOf(err); cause != "" {
+		return resp.with(protocol.CauseField, string(cause))
+	}
+	return resp
+}
 
 func (resp response) worded(texts any) response {
 	resp.texts = texts

@@ -11,6 +11,7 @@ import (
 	. "skylark/broker/internal/brokertest"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/protocol"
 	"skylark/internal/vfs"
 )
 
@@ -66,10 +67,12 @@ func TestSendBackRules(t *testing.T) {
 		require.Nil(t, b.Topics.Get(codec.RetryTopic("unknown")))
 
 		b.CreateGroup("G", nil)
-		for _, bad := range []codec.PhyOffset{-1, 1 << 40, at + 1} {
+		for bad, want := range map[codec.PhyOffset]protocol.Cause{-1: protocol.Expired, 1 << 40: protocol.Unreadable,
+			at + 1: protocol.Unreadable} {
 			answer := b.SendBack("G", bad, 0, nil)
 			require.Equal(t, codec.RespSystemError, answer.Code)
 			require.Contains(t, answer.Remark, fmt.Sprintf("look message by offset failed, %d", bad))
+			require.EqualValues(t, want, answer.Get(protocol.CauseField))
 		}
 		require.Equal(t, codec.RespSuccess, b.SendBack("G", at, -1, nil).Code)
 		synctest.Wait()

@@ -12,6 +12,7 @@ import (
 	. "skylark/broker/internal/brokertest"
 	"skylark/client"
 	"skylark/codec"
+	"skylark/internal/protocol"
 )
 
 func TestTransaction(t *testing.T) {
@@ -127,6 +128,7 @@ func TestTransactionRefused(t *testing.T) {
 				answer := b.EndTransaction(h, state)
 				require.Equal(t, codec.RespSystemError, answer.Code)
 				require.True(t, strings.HasPrefix(answer.Remark, want), answer.Remark)
+				require.EqualValues(t, protocol.InvalidTransaction, answer.Get(protocol.CauseField))
 			}
 		}
 		all := func() {

@@ -2,6 +2,7 @@
 package remote
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -12,7 +13,6 @@ import (
 	"skylark/codec/body"
 	"skylark/internal/protocol"
 	"skylark/internal/shared/backend"
-	"skylark/internal/shared/resperr"
 )
 
 // maxParallelAcks bounds the acks of one call that wait for the broker together.
@@ -26,13 +26,11 @@ type Messages struct {
 
 // Check turns a response other than SUCCESS into a *backend.Error.
 func Check(resp *codec.Command, err error) (*codec.Command, error) {
-	switch {
-	case err != nil || resp == nil || resp.Code == codec.RespSuccess:
+	if err != nil || resp == nil || resp.Code == codec.RespSuccess {
 		return resp, err
-	case resp.Remark == "":
-		return nil, resperr.New(resp.Code, codec.ResponseCodeName(resp.Code))
 	}
-	return nil, resperr.New(resp.Code, resp.Remark)
+	return nil, &backend.Error{Code: resp.Code, Remark: cmp.Or(resp.Remark, codec.ResponseCodeName(resp.Code)),
+		Cause: protocol.CauseOf(resp)}
 }
 
 // do invokes a request and decodes the response's header into result, unless that is nil.

@@ -1,12 +1,18 @@
 // Package resperr is the error type for a refused request that brokers and proxies share.
 package resperr
 
-import "skylark/internal/wording"
+import (
+	"errors"
+
+	"skylark/internal/protocol"
+	"skylark/internal/wording"
+)
 
 // Error is a request that was not carried out.
 type Error struct {
 	Code   int // a codec.Resp constant
 	Remark string
+	Cause  protocol.Cause
 	text   error
 }
 
@@ -17,7 +23,7 @@ func (e *Error) Error() string { return e.Remark }
 func (e *Error) Wording() error { return e.text }
 
 // New returns an *Error.
-func New(code int, remark string) error { return &Error{code, remark, nil} }
+func New(code int, remark string) error { return &Error{Code: code, Remark: remark} }
 
 // Newf returns an *Error with a formatted remark.
 func Newf(code int, format string, args ...any) error {
@@ -25,4 +31,12 @@ func Newf(code int, format string, args ...any) error {
 }
 
 // Wrap returns an *Error with the text and message ids of cause, which errors.Is does not see.
-func Wrap(code int, cause error) error { return &Error{code, cause.Error(), cause} }
+func Wrap(code int, cause error) error { return &Error{Code: code, Remark: cause.Error(), text: cause} }
+
+// CauseOf returns the Cause of an *Error, and "" for any other error.
+func CauseOf(err error) protocol.Cause {
+	if e, ok := errors.AsType[*Error](err); ok {
+		return e.Cause
+	}
+	return ""
+}

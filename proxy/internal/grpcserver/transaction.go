@@ -2,7 +2,6 @@ package grpcserver
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -13,7 +12,8 @@ import (
 
 	"skylark/codec"
 	"skylark/codec/body"
-	"skylark/internal/shared/backend"
+	"skylark/internal/protocol"
+	"skylark/internal/shared/resperr"
 )
 
 // transactionID locates a half message, so that any proxy can end its transaction.
@@ -63,21 +63,10 @@ func (s *Server) endTransaction(c *call, req *v2.EndTransactionRequest) (proto.M
 	if err = s.o.Backend.EndTransaction(c.ctx, &c.Call, id.broker, h); err == nil && s.o.Backend.Traced(topic) {
 		s.traceEnd(c, id.broker, h)
 	}
-	return &v2.EndTransactionResponse{Status: statusOK}, transactionError(err)
-}
-
-// transactionRemarks mark a broker's objections to a transaction id. As in RocketMQ, they all come with SYSTEM_ERROR.
-var transactionRemarks = []string{"the transaction is not open", "Find prepared transaction message failed",
-	"The producer group wrong", "The transaction state table offset wrong", "The commit log offset wrong"}
-
-// transactionError reports a broker's objection to a transaction id as such.
-func transactionError(err error) error {
-	e, ok := errors.AsType[*backend.Error](err)
-	if ok && e.Code == codec.RespSystemError &&
-		slices.ContainsFunc(transactionRemarks, func(remark string) bool { return strings.Contains(e.Error(), remark) }) {
-		return refuse(v2.Code_INVALID_TRANSACTION_ID, "transaction_id is not valid: %v", err)
+	if resperr.CauseOf(err) == protocol.InvalidTransaction {
+		err = refuse(v2.Code_INVALID_TRANSACTION_ID, "transaction_id is not valid: %v", err)
 	}
-	return err
+	return &v2.EndTransactionResponse{Status: statusOK}, err
 }
 
 // expectCheckBack registers a producer for a topic that its settings did not name.
