@@ -211,8 +211,12 @@ func TestHandOverCommand(t *testing.T) {
 			require.Contains(t, said, "new master: 2 at x:1, epoch 9\nrequests waited for 7 ms, 3 of them")
 			require.Contains(t, said, "For 2m0s it passes on")
 		}
+		s.answer = func(r *rpc.Request) { r.ReplyHeader(&codec.HandoverResponseHeader{HeldMillis: 7, CaughtUpMillis: 2}) }
+		said, err := s.do(func(*Options) {})
+		require.NoError(t, err)
+		require.Contains(t, said, "\nthe switch took 7 ms, and no request had to wait; the replica had caught up after 2 ms\n")
 		s.answer = func(r *rpc.Request) { r.ReplyError(codec.RespRequestCodeNotSupported, "") }
-		_, err := s.do(func(*Options) {})
+		_, err = s.do(func(*Options) {})
 		require.ErrorContains(t, err, "electMaster")
 		_, err = s.do(func(o *Options) { o.Broker = "nobody" })
 		require.ErrorContains(t, err, "no master of nobody")

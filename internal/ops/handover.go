@@ -78,8 +78,13 @@ func (o *Handover) handOver(ctx context.Context, addr string, h *codec.HandoverR
 		return errorf("admin: %w", err)
 	}
 	o.Say("new master: %d at %s, epoch %d", h.MasterBrokerID, h.MasterAddress, h.MasterEpoch)
-	o.Say("requests waited for %d ms, %d of them; the replica had caught up after %d ms", h.HeldMillis, h.HeldRequests,
-		h.CaughtUpMillis)
+	if h.HeldRequests == 0 {
+		o.Say("the switch took %d ms, and no request had to wait; the replica had caught up after %d ms", h.HeldMillis,
+			h.CaughtUpMillis)
+	} else {
+		o.Say("requests waited for %d ms, %d of them; the replica had caught up after %d ms", h.HeldMillis, h.HeldRequests,
+			h.CaughtUpMillis)
+	}
 	o.Say("%s is a slave now. For %v it passes on what clients still send to it; clients look for the new address every 30 s, "+
 		"so do not stop it before.", addr, time.Duration(h.ForwardMillis)*time.Millisecond)
 	return nil

@@ -70,6 +70,7 @@ export default {
   "admin: {}": '{}',
   "admin: the master at {} is no Skylark: it can only be switched at once (mqadmin electMaster), which sends that are under way notice": '主节点 {} 不是 Skylark，只能立即切换（mqadmin electMaster），进行中的发送会受影响',
   "new master: {} at {}, epoch {}": '新的主节点：{}，地址 {}，任期 {}',
+  "the switch took {} ms, and no request had to wait; the replica had caught up after {} ms": '切换用时 {0} 毫秒，没有请求需要等待；副本在 {1} 毫秒后追平',
   "requests waited for {} ms, {} of them; the replica had caught up after {} ms": '{1} 个请求等待了 {0} 毫秒；副本在 {2} 毫秒后追平',
   "{} is a slave now. For {} it passes on what clients still send to it; clients look for the new address every 30 s, so do not stop it before.": '{} 已成为从节点，并将在 {} 内转发客户端的请求。客户端每 30 秒查找一次新地址，在此之前请勿停止它。',
   "admin: name servers: {}": 'NameServer：{}',
