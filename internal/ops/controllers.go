@@ -147,7 +147,8 @@ func inForce(group *body.ControllerMembers, change *body.ControllerMemberChange)
 }
 
 // Change repeats the request until a leader shows its result, then waits until a new member that runs is a voter.
-func (c *Controllers) Change(ctx context.Context, want MemberChange) (*body.ControllerMembers, error) {
+// changed is false if the members' ids and addresses were as wanted from the start.
+func (c *Controllers) Change(ctx context.Context, want MemberChange) (_ *body.ControllerMembers, changed bool, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, want.Wait)
 	defer cancel()
 	var change *body.ControllerMemberChange
@@ -156,14 +157,15 @@ func (c *Controllers) Change(ctx context.Context, want MemberChange) (*body.Cont
 		group, leader, err := c.Members(ctx)
 		if err == nil && change == nil {
 			if change, err = want.plan(group); err != nil {
-				return nil, err
+				return nil, false, err
 			}
+			changed = !inForce(group, change)
 		}
 		if err == nil && !inForce(group, change) {
 			group, err = c.call(ctx, leader, change)
 			if refusal, ok := errors.AsType[*client.ResponseError](err); ok &&
 				refusal.Code != codec.RespControllerNotLeader && refusal.Code != codec.RespSystemBusy {
-				return nil, errors.New(refusal.Remark)
+				return nil, false, errors.New(refusal.Remark)
 			}
 		}
 		if err == nil {
@@ -175,7 +177,7 @@ func (c *Controllers) Change(ctx context.Context, want MemberChange) (*body.Cont
 				voting = 0
 			}
 			if m == nil || voting > activeVoterPolls || silent > silentLearnerPolls {
-				return group, nil
+				return group, changed, nil
 			}
 			err = errorf("%s is a member but has not caught up; it must run at %s, started with an empty directory",
 				m.ID, m.Address)
@@ -184,7 +186,7 @@ func (c *Controllers) Change(ctx context.Context, want MemberChange) (*body.Cont
 			cause = err
 		}
 		if !Wait(ctx, memberPollInterval) {
-			return nil, errorf("not finished within %v: %w", want.Wait, cause)
+			return nil, false, errorf("not finished within %v: %w", want.Wait, cause)
 		}
 	}
 }

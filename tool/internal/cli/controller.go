@@ -85,14 +85,16 @@ func (c *controllerCommand) run(ctx context.Context) (err error) {
 		return errors.Join(err, c.print(c.term.Out, group))
 	}
 	c.sayContext()
-	group, err := controllers.Change(ctx, c.MemberChange)
+	group, changed, err := controllers.Change(ctx, c.MemberChange)
 	if err != nil {
 		return err
 	}
 	if m := ops.FindController(group, cmp.Or(c.NewID, c.ID)); m != nil && m.Learner {
 		fmt.Fprintln(c.term.Err, m.ID, "does not answer yet. Start it with an empty directory; it votes once it has caught up.")
 	}
-	fmt.Fprintln(c.term.Err, "List these members in each controller's controllerDLegerPeers and each broker's controllerAddr.")
+	if changed {
+		fmt.Fprintln(c.term.Err, "List these members in each controller's controllerDLegerPeers and each broker's controllerAddr.")
+	}
 	return c.print(c.term.Out, group)
 }
 

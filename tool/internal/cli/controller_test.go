@@ -31,6 +31,7 @@ type controllerGroup struct {
 	client  *client.Client
 	running map[int]*controller.Controller
 	disks   map[int]*vfs.MemFS
+	notes   strings.Builder // the last command's standard error
 }
 
 func newControllerGroup(t *testing.T) *controllerGroup {
@@ -76,7 +77,8 @@ func (g *controllerGroup) stop(port int) {
 
 func (g *controllerGroup) admin(line string) (string, error) {
 	var out strings.Builder
-	top := newAdmin(&runner{term: Terminal{Out: &out, Err: io.Discard}, dialer: g})
+	g.notes.Reset()
+	top := newAdmin(&runner{term: Terminal{Out: &out, Err: &g.notes}, dialer: g})
 	err := cmdline.Call(g.t.Context(), top, strings.Fields("controller "+expand(line)), &out, io.Discard, errors.New("usage"))
 	return out.String(), err
 }
@@ -127,6 +129,22 @@ func TestControllerMembers(t *testing.T) {
 		answer, err := g.client.Do(g.t.Context(), expand("@1"), codec.NewRequest(codec.ReqControllerGetMetadataInfo))
 		require.NoError(t, err)
 		require.Equal(t, expand("a:@1;"), answer.Get("peers"))
+	})
+}
+
+func TestOnlyAChangeOfMembersAdvisesEditingThePeerLists(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newControllerGroup(t)
+		f := func(line string, voters int, advised bool) {
+			g.expect(line, voters, 0)
+			require.Equal(t, advised, strings.Contains(g.notes.String(), "controllerDLegerPeers"), line)
+		}
+		g.start("a", 1, "")
+		g.start("b", 2, "a-@1")
+		f("add -a @1 --id b --addr @2", 2, true)
+		f("add -a @1 --id b --addr @2", 2, false)
+		f("replace -a @1 --id b", 2, false)
+		f("remove -a @1 --id b", 1, true)
 	})
 }
 
