@@ -39,6 +39,27 @@ func TestDoctorOnAClientsHost(t *testing.T) {
 	require.NotContains(t, out, "io_uring")
 }
 
+func TestDoctorChecksWhatAStandaloneServerWouldUse(t *testing.T) {
+	t.Setenv("NAMESRV_ADDR", "")
+	data, other := t.TempDir(), t.TempDir()
+	doctor := func(args ...string) string {
+		var out strings.Builder // the exit code depends on the host
+		execute(append([]string{"skylark", "doctor", "--data", data}, args...), cli.Terminal{Out: &out, Err: &out}, newBench())
+		return out.String()
+	}
+	out := doctor()
+	require.Contains(t, out, data+"/store is on")
+	require.Contains(t, out, "clients get 127.0.0.1:10911")
+
+	kept, own := filepath.Join(data, "broker.properties"), filepath.Join(other, "own.conf")
+	require.NoError(t, os.WriteFile(kept, []byte("listenPort=4711"), 0o600))
+	require.NoError(t, os.WriteFile(own, []byte("brokerIP1=127.0.0.2\nstorePathRootDir="+other), 0o600))
+	require.Contains(t, doctor(), "clients get 127.0.0.1:4711")
+	out = doctor("-c", own)
+	require.Contains(t, out, other+" is on")
+	require.Contains(t, out, "clients get 127.0.0.2:10911")
+}
+
 func TestDoctorSignsOnlyForTheClusterOfItsFile(t *testing.T) {
 	addr := skylarktest.Start(t, skylarktest.WithCredentials("root", "hush-root")).NamesrvAddr()
 	t.Setenv("NAMESRV_ADDR", addr)

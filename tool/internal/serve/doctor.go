@@ -33,7 +33,7 @@ type doctorFlags struct {
 func Doctor() *cobra.Command {
 	var d doctorFlags
 	f := newCommand("doctor", "Check a broker's host, and dial the name servers and their brokers", d.run)
-	f.set.StringVar(&d.data, "data", "", "the `DIR` of a standalone system, in place of storePathRootDir")
+	f.set.StringVar(&d.data, "data", "", "check a standalone server with this `DIR` in place of a broker")
 	f.set.StringVar(&d.probe, "probe", "", "only ask this `URL`, such as http://127.0.0.1:8082/readyz")
 	d.security = clientflags.Add(f.set)
 	return f.cmd
@@ -50,12 +50,9 @@ func (d *doctorFlags) run(f *flags, settings *config.File, log *slog.Logger) err
 	if err != nil {
 		return fmt.Errorf("%w: %w", errUsage, err)
 	}
-	set := config.NewBrokerSet()
-	if err := loadSources(set, f.file, config.Sources{Args: settings, Getenv: os.Getenv}, log); err != nil {
+	set, err := d.load(f.file, settings, log)
+	if err != nil {
 		return printFindings(f, doctor.Finding{Level: doctor.Fail, Check: "settings", Found: err.Error()})
-	}
-	if d.data != "" {
-		set.Override("storePathRootDir", filepath.Join(d.data, "store"))
 	}
 	dialer := ops.Dialer(secure)
 	if secure == nil { // dial as the broker would
@@ -74,6 +71,28 @@ func (d *doctorFlags) run(f *flags, settings *config.File, log *slog.Logger) err
 		return printFindings(f, doctor.Reach(context.Background(), set, c)...)
 	}
 	return printFindings(f, doctor.Run(context.Background(), set, c)...)
+}
+
+// The file and the data directory of the packages' unit skylark-standalone.
+const packagedStandaloneFile, packagedStandaloneData = "/etc/skylark/standalone.conf", "/var/lib/skylark/data"
+
+// standaloneData returns the data directory if a standalone server is to be checked. The keys of its file are a broker's.
+func (d *doctorFlags) standaloneData(file string) string {
+	if path, _ := filepath.Abs(file); d.data == "" && path == packagedStandaloneFile {
+		return packagedStandaloneData
+	}
+	return d.data
+}
+
+// load returns the settings that the server would run with.
+func (d *doctorFlags) load(file string, settings *config.File, log *slog.Logger) (*config.Set, error) {
+	set, data := config.NewBrokerSet(), d.standaloneData(file)
+	if data == "" {
+		return set, loadSources(set, file, config.Sources{Args: settings, Getenv: os.Getenv}, log)
+	}
+	err := loadStandaloneBroker(set, file, data, settings, log)
+	settleStandaloneBroker(set, data, "")
+	return set, err
 }
 
 // namesItsCluster reports whether the name servers in force are those of the file. Others must not get its signatures.

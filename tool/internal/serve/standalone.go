@@ -42,8 +42,7 @@ func (s *standaloneFlags) run(f *flags, settings *config.File, log *slog.Logger)
 		return err
 	}
 	ports := takeEntries(settings, "networkPorts")
-	src := config.Sources{Args: settings, Getenv: os.Getenv, IgnoreHome: true}
-	if err := loadKept(set, f.file, filepath.Join(s.data, "broker.properties"), src, log); err != nil {
+	if err := loadStandaloneBroker(set, f.file, s.data, settings, log); err != nil {
 		return err
 	}
 	nsSettings := &config.File{Name: settings.Name}
@@ -54,7 +53,7 @@ func (s *standaloneFlags) run(f *flags, settings *config.File, log *slog.Logger)
 		nsSettings.Entries = []config.Entry{{Key: "listenPort", Value: strconv.Itoa(s.nsPort)}}
 	}
 	nsSettings.Entries = append(nsSettings.Entries, ports...)
-	src = config.Sources{Args: nsSettings}
+	src := config.Sources{Args: nsSettings}
 	if err := loadKept(ns, s.nsFile, filepath.Join(s.data, "namesrv", "namesrv.properties"), src, log); err != nil {
 		return err
 	}
@@ -103,6 +102,11 @@ func takeEntries(f *config.File, key string) []config.Entry {
 	return taken
 }
 
+func loadStandaloneBroker(set *config.Set, file, data string, settings *config.File, log *slog.Logger) error {
+	src := config.Sources{Args: settings, Getenv: os.Getenv, IgnoreHome: true}
+	return loadKept(set, file, filepath.Join(data, "broker.properties"), src, log)
+}
+
 // loadKept is loadSources. Without a file of the user it takes kept, which the first change by command creates.
 func loadKept(set *config.Set, file, kept string, src config.Sources, log *slog.Logger) (err error) {
 	if file == "" {
@@ -136,10 +140,6 @@ func settleStandalone(set, ns *config.Set, data, host string) error {
 	if err != nil {
 		return err
 	}
-	defaults := config.NewBrokerSet().Store()
-	if set.Store().StorePathRootDir == defaults.StorePathRootDir {
-		set.Override("storePathRootDir", filepath.Join(dir, "store"))
-	}
 	nsDefaults := config.NewNamesrvSet().Namesrv()
 	if ns.Namesrv().KvConfigPath == nsDefaults.KvConfigPath {
 		ns.Override("kvConfigPath", filepath.Join(dir, "namesrv", "kvConfig.json"))
@@ -152,13 +152,21 @@ func settleStandalone(set, ns *config.Set, data, host string) error {
 	ns.Override("enableControllerInNamesrv", "false")
 	ns.Override("connectionBufferMaxBytes", strconv.FormatInt(set.Own().ConnectionBufferMaxBytes, 10))
 	ns.Override("reactor", set.Own().Reactor)
+	settleStandaloneBroker(set, dir, host)
+	return nil
+}
+
+// settleStandaloneBroker chooses the broker's store and the address that it advertises.
+func settleStandaloneBroker(set *config.Set, dir, host string) {
+	if set.Store().StorePathRootDir == config.NewBrokerSet().Store().StorePathRootDir {
+		set.Override("storePathRootDir", filepath.Join(dir, "store"))
+	}
 	switch {
 	case host != "":
 		set.Override("advertiseAddr", net.JoinHostPort(host, strconv.Itoa(set.Server().ListenPort)))
 	case set.Broker().BrokerIP1 == "" && set.Own().AdvertiseAddr == "":
 		set.Override("brokerIP1", "127.0.0.1")
 	}
-	return nil
 }
 
 // warnOfOpenNamesrv tells an operator who confines the broker to one address that the name server has a key of its own.

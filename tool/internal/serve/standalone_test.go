@@ -42,6 +42,15 @@ func TestSettleStandalone(t *testing.T) {
 	f("brokerIP1=10.0.0.1\nstorePathRootDir=/var/store\n", "", "", "10.0.0.1", "/var/store")
 }
 
+func TestDoctorKnowsThePackagedStandaloneServer(t *testing.T) {
+	unit, err := os.ReadFile("../../../deploy/package/skylark.service.in")
+	require.NoError(t, err)
+	require.Contains(t, string(unit), "WorkingDirectory="+filepath.Dir(packagedStandaloneData)+"\n")
+	require.Equal(t, "/var/lib/skylark/data", new(doctorFlags).standaloneData("/etc/skylark/standalone.conf"))
+	require.Equal(t, "/d", (&doctorFlags{data: "/d"}).standaloneData("/etc/skylark/standalone.conf"))
+	require.Empty(t, new(doctorFlags).standaloneData("/etc/skylark/broker.conf"))
+}
+
 func TestChangedSettingIsKeptOrSaidNotToBe(t *testing.T) {
 	t.Chdir(t.TempDir())
 	t.Setenv("HOME", t.TempDir())
