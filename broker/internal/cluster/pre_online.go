@@ -4,10 +4,14 @@ import (
 	"context"
 	"net"
 	"slices"
+	"time"
 
 	"skylark/broker/internal/tasks"
 	"skylark/codec"
 	"skylark/ha"
+	"skylark/internal/clock"
+	"skylark/internal/protocol"
+	"skylark/internal/shared/insight"
 	"skylark/internal/shared/tablesync"
 	"skylark/store/timer"
 )
@@ -82,7 +86,30 @@ func (node *Node) reconnectSlave(addr string) bool {
 		node.o.Log.Warn("not online yet: a slave does not give its progress", "remote", addr, "err", err)
 		return false
 	}
+	node.awaitOwnOffsets(addr)
 	return true
+}
+
+// ownOffsetsWait bounds how long a starting master waits for the offsets that were committed on one slave.
+const ownOffsetsWait = 3 * time.Second
+
+// awaitOwnOffsets has a slave catch up as for a handover, which makes it give its master the offsets that were committed
+// there. recoverProgress may have passed them over, because state records do not carry the version of the table. A slave
+// that is too slow gives them later.
+func (node *Node) awaitOwnOffsets(addr string) {
+	ctx, cancel := context.WithTimeout(node.o.Registrar.Context(), ownOffsetsWait)
+	defer cancel()
+	for {
+		req := protocol.NewRequest(codec.ReqHandover, &codec.HandoverRequestHeader{Prepare: true})
+		_, err := node.o.Registrar.Client().Do(ctx, addr, req)
+		if err == nil || insight.IsUnsupported(err) {
+			return
+		}
+		if !clock.Sleep(node.o.Clock, ownOffsetsWait/30, nil, ctx.Done()) {
+			node.o.Log.Warn("a slave may still have consumer offsets that this master lacks", "remote", addr, "err", err)
+			return
+		}
+	}
 }
 
 // hasSlaveOn reports whether a slave on host is connected.

@@ -21,16 +21,24 @@ func TestActingMaster(t *testing.T) {
 	for name, conf := range map[string]string{"open": "", "access control": ACLConf} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			testActingMaster(t, conf)
+			testActingMaster(t, conf, func(*Instance) {})
 		})
 	}
+	t.Run("the master's offsets have the greater version", func(t *testing.T) {
+		t.Parallel()
+		testActingMaster(t, ACLConf, func(m *Instance) {
+			m.CreateGroup("G", nil)
+			m.Offsets.NextState(1)
+		})
+	})
 }
 
-func testActingMaster(t *testing.T, accessConf string) {
+func testActingMaster(t *testing.T, accessConf string, beforeTheSlave func(m *Instance)) {
 	ns := StartNameServer(t)
 	at := func(conf string) string { return fmt.Sprintf("namesrvAddr=%s\n%s%s", ns, actingConf+accessConf, conf) }
 	m := StartReplica(t, at(""))
 	m.Eventually(func() bool { return !m.Self.Isolated.Load() })
+	beforeTheSlave(m)
 	s := StartReplica(t, at("brokerRole=SLAVE\nbrokerId=1\n"))
 	other := StartReplica(t, fmt.Sprintf("namesrvAddr=%s\nbrokerName=broker-b\n", ns)+accessConf)
 	for _, b := range []*Instance{m, other} {
