@@ -7,6 +7,7 @@ import (
 
 	"skylark/broker/internal/servicetest"
 	"skylark/codec"
+	"skylark/internal/vfs"
 )
 
 func TestFullSlaveRefusesOnlyProducersThatDependOnIt(t *testing.T) {
@@ -41,4 +42,25 @@ func TestSlavesNeeded(t *testing.T) {
 			require.Equal(t, want, newNode(t, e).slavesNeeded(), conf)
 		})
 	}
+}
+
+func TestMasterWithAFullDiskResignsOnlyToASlaveWithRoom(t *testing.T) {
+	runGroup(t, func(g *testGroup) {
+		m := g.elect(pair, pair)
+		a, b := m[0], m[1]
+		g.mustSend(a, "first")
+		fill := func(m *testMember) {
+			m.e.FS.SetUsage(new(vfs.NewDiskUsage(100<<30, 1<<30, 1<<30)))
+			g.await("the full disk", m.diskFull)
+		}
+		fill(b)
+		g.await("the slave's report", func() bool { _, anyFull := a.surveyRoom(); return anyFull })
+		fill(a)
+		pass(10 * roomInterval)
+		require.NoError(g, a.Leads(), "its consumers still need it")
+
+		b.e.FS.SetUsage(nil)
+		g.await("the handover", func() bool { return b.Leads() == nil })
+		g.requireQueue(b, "first")
+	})
 }

@@ -3,6 +3,7 @@ package cluster
 import (
 	"strconv"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
@@ -12,7 +13,9 @@ import (
 	"skylark/broker/internal/servicetest"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/linger"
 	"skylark/reactor"
+	"skylark/store"
 )
 
 func TestFormerMasterForwardsToTheLatestMaster(t *testing.T) {
@@ -61,6 +64,55 @@ func TestForwardedPullSaysWhetherItsOffsetWasStored(t *testing.T) {
 			}
 			(&codec.PullMessageHeader{ConsumerGroup: []byte("g"), Topic: []byte("T")}).Encode(pull)
 			require.Equal(t, want, r.Forwarded(pull, e.Connect()).Get(local.ExtForwardedStored))
+		})
+	}
+}
+
+func TestHandoverMovesTheLogAndTheTables(t *testing.T) {
+	runGroup(t, func(g *testGroup) {
+		m := g.elect(elected, elected) // sends do not wait for the slave
+		a, b := m[0], m[1]
+		g.mustSend(a, "first")
+		require.NoError(g, a.e.Offsets.Commit(servicetest.Remote, "g", "T", 0, 1))
+		answer, err := a.HandOver(&codec.HandoverRequestHeader{To: -1})
+		require.NoError(g, err)
+		require.Equal(g, b.addr, answer.MasterAddress)
+		require.False(g, b.o.Self.IsSlave(), "the answer waits for the new master")
+		synctest.Wait() // which holds requests itself until its term is open
+		require.NoError(g, b.Leads())
+		require.Equal(g, map[int32]codec.QueueOffset{0: 1}, b.e.Offsets.Offsets("g", "T"))
+		require.NotEqual(g, store.PutOK, a.send("too late").Status)
+		require.Equal(g, b.addr, a.Gate().Target())
+
+		g.awaitMaster(b, a)
+		g.mustSend(b, "second")
+		_, err = b.HandOver(&codec.HandoverRequestHeader{To: 1})
+		require.NoError(g, err)
+		g.awaitMaster(a, b)
+		require.False(g, a.Gate().On())
+		g.mustSend(a, "third")
+		g.requireQueue(b, "first", "second", "third")
+	})
+}
+
+func TestFailedHandoverLeavesTheMasterServing(t *testing.T) {
+	for name, spoil := range map[string]func(g *testGroup, a, b *testMember){
+		"the slave is stopping":  func(g *testGroup, _, b *testMember) { b.Leave(g.Context(), new(linger.Clients)) },
+		"the slave gets no log":  func(g *testGroup, a, b *testMember) { g.block(b.addr, a.haAddr) },
+		"the slave is away":      func(g *testGroup, a, b *testMember) { g.block(a.addr, b.addr) },
+		"the controller is away": func(g *testGroup, a, _ *testMember) { g.block(a.addr, controllerAddr) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			runGroup(t, func(g *testGroup) {
+				m := g.elect(elected, elected)
+				spoil(g, m[0], m[1])
+				synctest.Wait()
+				_, err := m[0].HandOver(&codec.HandoverRequestHeader{To: -1})
+				require.Error(g, err)
+				require.NoError(g, m[0].Leads())
+				require.False(g, m[0].Gate().On())
+				g.mustSend(m[0], "x")
+			})
 		})
 	}
 }

@@ -46,3 +46,45 @@ func TestHowLongAStopWaits(t *testing.T) {
 		})
 	}
 }
+
+// activeClients have just sent a request.
+func activeClients(m *testMember) *linger.Clients {
+	clients := new(linger.Clients)
+	clients.Use(new(linger.Conn), m.e.Clock.Millis())
+	return clients
+}
+
+func TestLeavingMasterHandsOverToTheReplicaThatStartedLast(t *testing.T) {
+	runGroup(t, func(g *testGroup) {
+		m := g.elect(quorum, quorum, quorum)
+		m[0].Leave(g.Context(), new(linger.Clients))
+		require.True(g, m[0].o.Self.IsSlave())
+		require.NoError(g, m[2].Leads())
+	})
+}
+
+func TestLastMemberLeavesWithoutAHandover(t *testing.T) {
+	runGroup(t, func(g *testGroup) {
+		m := g.elect(quorum, quorum, quorum)
+		for _, slave := range m[1:] {
+			slave.Leave(g.Context(), activeClients(slave))
+			g.isolate(slave)
+		}
+		g.await("the end of the links", func() bool { return len(m[0].Slaves()) == 0 })
+		began := time.Now()
+		m[0].Leave(g.Context(), activeClients(m[0]))
+		require.WithinDuration(g, began.Add(slavelessTime), time.Now(), 100*time.Millisecond)
+		require.False(g, m[0].Gate().On())
+	})
+}
+
+func TestLeavingMasterGivesItsSlavesTimeToDialAgain(t *testing.T) {
+	runGroup(t, func(g *testGroup) {
+		m := g.elect(quorum, quorum, quorum)
+		g.part(m[0])
+		g.await("the end of the links", func() bool { return len(m[0].Slaves()) == 0 })
+		time.AfterFunc(100*time.Millisecond, g.heal)
+		m[0].Leave(g.Context(), activeClients(m[0]))
+		require.True(g, m[0].o.Self.IsSlave())
+	})
+}

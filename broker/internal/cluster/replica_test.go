@@ -10,12 +10,15 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"skylark/broker/internal/delivery"
+	"skylark/broker/internal/durable"
 	"skylark/broker/internal/escape"
 	"skylark/broker/internal/horizon"
 	"skylark/broker/internal/produce"
 	"skylark/broker/internal/receive"
+	"skylark/broker/internal/registry"
 	"skylark/broker/internal/servicetest"
 	"skylark/broker/internal/state"
+	"skylark/broker/internal/tasks"
 	"skylark/broker/replicas"
 	"skylark/client"
 	"skylark/codec"
@@ -80,13 +83,19 @@ func openState(t *testing.T, e *servicetest.Env) *state.Log {
 		tables[id] = &tablelog.Small{Changed: new(tablelog.Signal), All: func() tablelog.Entries { return nil },
 			Set: func(tablelog.Entries) error { return nil }}
 	}
-	tables[state.Topics] = e.Topics.Shared()
+	tables[state.Topics], tables[state.Groups] = e.Topics.Shared(), e.Groups.Shared()
+	tables[state.Offsets], tables[state.Readers] = e.Offsets.Shared(), e.Roster
 	require.NoError(t, log.Open(tables, state.Origin{}))
 	e.Tasks.Go(func() { log.Write(e.Tasks.Stopping()) })
 	return log
 }
 
 func newReplica(t *testing.T, e *servicetest.Env, other peer) replica {
+	offline := client.DialerFunc(func(context.Context, string, string) (net.Conn, error) { return nil, net.ErrClosed })
+	return openReplica(t, e, e.Registrar(other.serve), offline)
+}
+
+func openReplica(t *testing.T, e *servicetest.Env, registrar *registry.Registrar, dialer client.Dialer) replica {
 	require.NoError(t, e.Delivery.Demote()) // an Env begins with running engines
 	users, err := access.New(access.Options{Config: e.Config, FS: e.FS, Clock: e.Clock, Log: e.Log, IsSlave: e.Self.IsSlave})
 	require.NoError(t, err)
@@ -96,14 +105,17 @@ func newReplica(t *testing.T, e *servicetest.Env, other peer) replica {
 	log, watched := openState(t, e), &parts{Service: e.Delivery}
 	pops := receive.New(receive.Options{Config: e.Config, FS: e.FS, Clock: e.Clock, Log: e.Log, BaseLog: e.Log,
 		Self: e.Self, Tasks: e.Tasks, Store: e.Store, Topics: e.Topics, Groups: e.Groups, Offsets: e.Offsets,
-		Durable: e.Durable, Delivery: e.Delivery, Escape: &escape.Bridge{}, HasReplicas: log.Logging})
-	offline := client.DialerFunc(func(context.Context, string, string) (net.Conn, error) { return nil, net.ErrClosed })
+		Durable: e.Durable, Delivery: e.Delivery, Escape: &escape.Bridge{}, HasReplicas: log.Logging,
+		Consumers: e.Clients.Consumers()})
+	confirms := durable.New(durable.Options{Config: e.Config, Clock: e.Clock, InFlight: e.InFlight, Store: e.Store, State: log})
 	node, err := New(Options{Config: e.Config, FS: e.FS, Clock: e.Clock, Log: e.Log, BaseLog: e.Log, Self: e.Self,
-		Tasks: e.Tasks, Store: e.Store, State: log, Access: users, Registrar: e.Registrar(other.serve),
-		Net: Network{Dialer: offline, HADialer: offline, InFlight: e.InFlight},
+		Tasks: tasks.NewGroup(e.Clock), Store: e.Store, State: log, Access: users, Registrar: registrar,
+		Net: Network{Dialer: dialer, HADialer: dialer, InFlight: e.InFlight},
 		Tables: Tables{Statics: e.Statics, Topics: e.Topics, Groups: e.Groups, Offsets: e.Offsets, Modes: e.Modes,
 			Roster: e.Roster},
 		Services: Services{Delivery: watched, Mirrors: watched, Receive: pops, Horizons: horizons, WakePolls: func() {},
+			Durable: confirms, Escape: &escape.Bridge{}, QueuedSends: func() int { return 0 },
+			FollowDeletions:  func(map[string]codec.PhyOffset) (bool, error) { return false, nil },
 			Produce:          produce.New(produce.Options{Config: e.Config}),
 			Elected:          func() {},
 			RestartConsumers: func(func(string) (*body.TopicRouteData, error)) {},
@@ -111,7 +123,11 @@ func newReplica(t *testing.T, e *servicetest.Env, other peer) replica {
 	require.NoError(t, err)
 	t.Cleanup(func() {
 		node.StopRoleChanges()
+		registrar.Close(t.Context())
+		node.o.Tasks.Stop()
 		node.StopHandover()
+		node.o.Tasks.Wait()
+		node.StopEscape()
 		pops.Engine().Close()
 		require.NoError(t, node.Close())
 	})

@@ -3,6 +3,7 @@ package cluster
 import (
 	"errors"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -57,5 +58,26 @@ func TestFailedTakeoverStartsNothingAndHoldsNoRequests(t *testing.T) {
 		r.parts.renewErr = nil
 		require.NoError(t, r.elect(t, 1))
 		require.Equal(t, []string{"+engines", "+mirrors"}, r.parts.events)
+	})
+}
+
+func TestNewMasterStartsItsEnginesOnlyWhenItsLogIsConfirmed(t *testing.T) {
+	runGroup(t, func(g *testGroup) {
+		const conf = quorum + "flushDiskType=SYNC_FLUSH"
+		m := g.elect(conf, conf, conf)
+		a, b, c := m[0], m[1], m[2]
+		g.block(b.addr, a.haAddr, c.haAddr)
+		g.await("the end of the link", func() bool { return len(a.Slaves()) == 1 })
+		g.mustSend(a, "x")
+		g.isolate(a) // before c learns that the message is confirmed
+		g.await("the election", func() bool { return c.Leads() == nil })
+		require.True(g, c.Gate().On())
+		pass(inheritWait + time.Millisecond)
+		require.False(g, c.Gate().On(), "requests are held only for a while")
+		require.Empty(g, c.parts.events)
+
+		g.heal()
+		g.await("the engines", func() bool { return len(c.parts.events) == 2 })
+		g.requireQueue(c, "x")
 	})
 }

@@ -238,7 +238,12 @@ func (e *Env) Registrar(serve func(addr string, req, resp *codec.Command)) *regi
 		}})
 		return ours, nil
 	}
-	r := registry.New(registry.Options{Config: e.Config, Clock: e.Clock, Log: e.Log, Dialer: client.DialerFunc(dial),
+	return e.RegistrarOn(client.DialerFunc(dial))
+}
+
+// RegistrarOn returns a registrar that connects through dialer.
+func (e *Env) RegistrarOn(dialer client.Dialer) *registry.Registrar {
+	r := registry.New(registry.Options{Config: e.Config, Clock: e.Clock, Log: e.Log, Dialer: dialer,
 		Self: e.Self, Topics: e.Topics, Statics: e.Statics, MasterFound: func(_, _ string) {}})
 	e.t.Cleanup(func() { _ = r.Client().Close() })
 	return r

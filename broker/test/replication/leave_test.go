@@ -2,7 +2,6 @@ package replication_test
 
 import (
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -32,32 +31,9 @@ func TestLeavingMasterServesItsClientsUntilTheyGo(t *testing.T) {
 	a.Eventually(func() bool { return chans.Closed(left) })
 }
 
-func TestLastMemberLeavesWithoutAHandover(t *testing.T) {
-	t.Parallel()
-	_, a, b, c := StartQuorum(t, "")
-	for _, slave := range []*Instance{b, c} {
-		<-leave(slave)
-		slave.HangUpAndStop()
-	}
-	<-leave(a)
-	require.False(t, a.Cluster.Gate().On())
-}
-
 func TestMasterWithoutDrainTimeKeepsItsRole(t *testing.T) {
 	t.Parallel()
 	_, a, _, _ := StartQuorum(t, "stopDrainMillis=0\n")
 	<-leave(a)
 	require.NoError(t, a.Cluster.Leads())
-}
-
-func TestLeavingMasterGivesItsSlavesTimeToDialAgain(t *testing.T) {
-	t.Parallel()
-	_, a, b, c := StartQuorum(t, "")
-	b.HangUpAndStop()
-	c.HangUpAndStop()
-	a.Eventually(func() bool { return len(a.Cluster.Slaves()) == 0 })
-	a.Pull("T", 0, 0)
-	began := time.Now()
-	<-leave(a)
-	require.Greater(t, time.Since(began), time.Second)
 }

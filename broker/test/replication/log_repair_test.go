@@ -1,7 +1,6 @@
 package replication_test
 
 import (
-	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -12,10 +11,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	. "skylark/broker/internal/brokertest"
-	"skylark/broker/internal/cluster"
 	"skylark/codec"
 	"skylark/internal/ops"
-	"skylark/store"
 )
 
 func awaitBodies(b *Instance, want []string) {
@@ -89,27 +86,4 @@ func TestToolReportsThatARecordAwaitsItsRepair(t *testing.T) {
 	})
 	require.Equal(t, 3, read)
 	require.ErrorContains(t, err, "cannot read offset 3 of T")
-}
-
-func TestReadCommitLog(t *testing.T) {
-	b := StartGuided(t).Broker("")
-	at := LogOffset(t, b.MustSend("T", 0, "", "body"))
-	require.ErrorIs(t, b.Cluster.FetchLog(t.Context(), 0, 1, nil), store.ErrNoReplica)
-	good := cluster.ReadLogHeader{Group: b.Cluster.GroupName(), PhyOffset: at, Size: int32(b.Store().MaxPhyOffset() - at),
-		Epochs: "1-0"}
-	require.Equal(t, []string{"body"}, Bodies(t, b.MustCall(codec.ReqReadCommitLog, &good, nil)))
-	f := func(remark string, change func(*cluster.ReadLogHeader)) {
-		t.Helper()
-		h := good
-		change(&h)
-		resp := b.Call(codec.ReqReadCommitLog, &h, nil)
-		require.NotEqual(t, codec.RespSuccess, resp.Code)
-		require.Contains(t, resp.Remark, remark)
-	}
-	f("epochs", func(h *cluster.ReadLogHeader) { h.Epochs = "2-0" })
-	f("epochs", func(h *cluster.ReadLogHeader) { h.PhyOffset = math.MaxInt64 })
-	f("no replica of", func(h *cluster.ReadLogHeader) { h.Group = "other" })
-	f("nothing at", func(h *cluster.ReadLogHeader) { h.Size++ })
-	f("size", func(h *cluster.ReadLogHeader) { h.Size = 1<<20 + 1 })
-	f("negative", func(h *cluster.ReadLogHeader) { h.PhyOffset = -1 })
 }

@@ -1,0 +1,121 @@
+package cluster
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"skylark/broker/internal/servicetest"
+	"skylark/codec"
+)
+
+const actingGroup = "enableSlaveActingMaster=true\ntotalReplicas=2\nnamesrvAddr=" + namesrvAddr + "\n"
+
+func TestMasterComesOnlineOnceItsLiveSlaveFollows(t *testing.T) {
+	runGroup(t, func(g *testGroup) {
+		g.startNameServer()
+		slave, master := g.open(actingGroup+fixedSlave), g.open(actingGroup)
+		g.list(slave)
+		g.start(slave)
+		require.True(g, slave.o.Self.Acting.Load())
+		require.NoError(g, slave.Ready())
+
+		stillOut := func(why string) {
+			pass(2 * handshakeTimeout)
+			require.ErrorContains(g, master.Ready(), "stays out of the routes", why)
+			require.Error(g, master.Leads(), why)
+		}
+		g.block(master.addr, namesrvAddr)
+		g.start(master)
+		stillOut("no name server says who is alive")
+		g.heal()
+		g.block(slave.addr, master.haAddr)
+		stillOut("the slave does not connect")
+
+		g.heal()
+		g.await("the master", func() bool { return master.Leads() == nil })
+		g.list(master, slave)
+		g.await("the slave's own role", func() bool { return !slave.o.Self.Acting.Load() && slave.Linked() })
+		g.await("the count of members", func() bool { return master.AliveReplicas() == 2 })
+	})
+}
+
+// Each replica counts the versions of its own file, so the master's may be the greater one.
+func TestMasterComesOnlineWithTheProgressOfTheSlaveThatActed(t *testing.T) {
+	for _, masterSaves := range []codec.QueueOffset{0, 5} {
+		runGroup(t, func(g *testGroup) {
+			commit := func(m *testMember, queueID int32, at codec.QueueOffset) {
+				require.NoError(g, m.e.Offsets.Commit(servicetest.Remote, "g", "T", queueID, at))
+				require.NoError(g, m.e.Offsets.Save())
+			}
+			g.startNameServer()
+			master := g.start(g.open(actingGroup))
+			for at := range masterSaves {
+				commit(master, 0, at)
+			}
+			commit(master, 1, 5)
+			g.list(master)
+			slave := g.start(g.open(actingGroup + fixedSlave))
+			g.awaitMaster(master, slave)
+
+			g.part(master)
+			master.o.Self.Isolated.Store(true) // as after a restart
+			g.list(slave)
+			g.await("the acting master", slave.o.Self.Acting.Load)
+			commit(slave, 0, 9)
+			commit(slave, 1, 2)
+			g.heal()
+			g.await("the master", master.tryOnline)
+			require.Equal(g, map[int32]codec.QueueOffset{0: 9, 1: 5}, master.e.Offsets.Offsets("g", "T"))
+		})
+	}
+}
+
+func TestSlaveThatCannotGiveItsOffsetsDelaysTheMasterOnlyBriefly(t *testing.T) {
+	for want, slave := range map[time.Duration]func(_ string, _, resp *codec.Command){
+		0:              peer{}.serve, // RocketMQ does not know the request
+		ownOffsetsWait: func(_ string, _, resp *codec.Command) { resp.Code = codec.RespSystemError },
+	} {
+		servicetest.Run(t, "", func(t *testing.T, e *servicetest.Env) {
+			began := time.Now()
+			(&Node{o: Options{Clock: e.Clock, Log: e.Log, Registrar: e.Registrar(slave)}}).awaitOwnOffsets(peerAddr)
+			require.Equal(t, want, time.Since(began))
+		})
+	}
+}
+
+func TestSlaveComesOnlineOnceItFollowsTheListedMaster(t *testing.T) {
+	runGroup(t, func(g *testGroup) {
+		g.startNameServer()
+		master, slave := g.start(g.open(actingGroup)), g.open(actingGroup+fixedSlave)
+		require.NoError(g, master.Leads(), "no other member is alive")
+		g.list(master)
+		g.block(slave.addr, master.haAddr)
+		g.start(slave)
+		pass(2 * handshakeTimeout)
+		require.True(g, slave.o.Self.Isolated.Load())
+		g.heal()
+		g.await("the slave", func() bool { return slave.Ready() == nil })
+		require.True(g, slave.Linked())
+		require.False(g, slave.o.Self.Acting.Load())
+	})
+}
+
+func TestSlaveWithTheSmallestIDActsOnTheNameServersNotice(t *testing.T) {
+	servicetest.Run(t, "enableSlaveActingMaster=true\n"+fixedSlave, func(t *testing.T, e *servicetest.Env) {
+		r := newReplica(t, e, nil)
+		require.NoError(t, r.StartDelivery())
+		f := func(name string, id int64, addr string, wantActing bool, wantMaster string) {
+			t.Helper()
+			r.MinBrokerIDChanged(&codec.NotifyMinBrokerIDChangeRequestHeader{BrokerName: name, MinBrokerID: &id,
+				MinBrokerAddr: addr, HABrokerAddr: "m:2"})
+			require.Equal(t, wantActing, e.Self.Acting.Load())
+			require.Equal(t, wantMaster, r.master())
+		}
+		f("a", 0, peerAddr, false, peerAddr)
+		f("another group", 1, "s:1", false, peerAddr)
+		f("a", 1, "s:1", true, "")
+		f("a", 0, "new:1", false, "new:1")
+	})
+}
