@@ -34,7 +34,7 @@ func TestFailoverKeepsWhatWasConfirmedAndCutsTheRest(t *testing.T) {
 			require.NoError(g, err)
 			require.Len(g, epochs.EpochList, 2)
 		}
-		require.Equal(g, []string{"+engines", "+mirrors", "-mirrors", "-engines"}, a.parts.events)
+		require.Equal(g, []string{"+engines", "+mirrors", "-mirrors", "-engines"}, a.parts.seen())
 	})
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"sync"
 	"testing"
 	"testing/synctest"
 
@@ -52,21 +53,34 @@ type replica struct {
 // parts records the starts and stops of the real delivery engines, and stands in for the mirrors.
 type parts struct {
 	*delivery.Service
-	events   []string
 	renewErr error
+	mu       sync.Mutex
+	events   []string
 }
 
-func (p *parts) Start() { p.events = append(p.events, "+mirrors") }
+func (p *parts) note(event string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.events = append(p.events, event)
+}
 
-func (p *parts) Stop() { p.events = append(p.events, "-mirrors") }
+func (p *parts) seen() []string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.events
+}
+
+func (p *parts) Start() { p.note("+mirrors") }
+
+func (p *parts) Stop() { p.note("-mirrors") }
 
 func (p *parts) Promote() error {
-	p.events = append(p.events, "+engines")
+	p.note("+engines")
 	return p.Service.Promote()
 }
 
 func (p *parts) Demote() error {
-	p.events = append(p.events, "-engines")
+	p.note("-engines")
 	return p.Service.Demote()
 }
 

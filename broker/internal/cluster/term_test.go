@@ -35,13 +35,13 @@ func TestTermRunsItsPartsUntilTheMasterIsDeposed(t *testing.T) {
 		r := newReplica(t, e, nil)
 		for _, epoch := range []int32{1, 3} { // the second election continues the term
 			require.NoError(t, r.elect(t, epoch))
-			require.Equal(t, []string{"+engines", "+mirrors"}, r.parts.events)
+			require.Equal(t, []string{"+engines", "+mirrors"}, r.parts.seen())
 			require.True(t, r.o.State.Leading())
 			require.False(t, r.Gate().On())
 			require.EqualValues(t, epoch, e.Topics.DataVersion().StateVersion)
 		}
 		r.depose(t, 5, peerAddr)
-		require.Equal(t, []string{"+engines", "+mirrors", "-mirrors", "-engines"}, r.parts.events)
+		require.Equal(t, []string{"+engines", "+mirrors", "-mirrors", "-engines"}, r.parts.seen())
 		require.False(t, r.o.State.Leading())
 	})
 }
@@ -53,11 +53,11 @@ func TestFailedTakeoverStartsNothingAndHoldsNoRequests(t *testing.T) {
 		require.ErrorIs(t, r.elect(t, 1), r.parts.renewErr)
 		require.Error(t, r.Leads())
 		require.False(t, r.Gate().On())
-		require.Empty(t, r.parts.events)
+		require.Empty(t, r.parts.seen())
 
 		r.parts.renewErr = nil
 		require.NoError(t, r.elect(t, 1))
-		require.Equal(t, []string{"+engines", "+mirrors"}, r.parts.events)
+		require.Equal(t, []string{"+engines", "+mirrors"}, r.parts.seen())
 	})
 }
 
@@ -74,10 +74,10 @@ func TestNewMasterStartsItsEnginesOnlyWhenItsLogIsConfirmed(t *testing.T) {
 		require.True(g, c.Gate().On())
 		pass(inheritWait + time.Millisecond)
 		require.False(g, c.Gate().On(), "requests are held only for a while")
-		require.Empty(g, c.parts.events)
+		require.Empty(g, c.parts.seen())
 
 		g.heal()
-		g.await("the engines", func() bool { return len(c.parts.events) == 2 })
+		g.await("the engines", func() bool { return len(c.parts.seen()) == 2 })
 		g.requireQueue(c, "x")
 	})
 }
