@@ -124,6 +124,7 @@ func (b *Broker) buildLite(h inside.Hooks) {
 		Config: b.o.Config, Clock: b.o.Clock, Log: b.log, Self: b.self, Store: b.store, Topics: b.topics, Groups: b.groups,
 		Offsets: b.offsets, Pop: func() *pop.Service { return b.receive.Engine() }, DrainSends: func() { b.produce.Drain() },
 		PushDeletions: func() { b.manage.NoteDeletions() }, MaxDeletions: h.MaxLiteDeletions,
+		FS: b.o.FS, File: path.Join(b.o.Config.Store().StorePathRootDir, "config", "liteSubscriptions.json"),
 		MayMove: func() error { return b.admit.PopProgress() },
 		IsMember: func(group, id string) bool {
 			members := b.clients.Consumers().Get(group)

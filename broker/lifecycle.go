@@ -224,6 +224,7 @@ func (b *Broker) closeServices() error {
 		b.offsets.Persist(), b.filters.Persist(), b.topics.Compact(), b.groups.Compact())
 	b.stale.Save()
 	b.roster.Save()
+	b.lite.Save()
 	b.passedOver.Save()
 	return errors.Join(err, b.resets.Save(), b.state.Seal())
 }

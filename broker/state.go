@@ -31,13 +31,14 @@ func (b *Broker) buildState() {
 
 // openState brings the loaded tables to the state that the log has. A master with a fixed role leads from here on.
 func (b *Broker) openState() error {
+	b.lite.Load()
 	err := b.state.Open(state.Tables{
 		state.Deletions: b.manage.SharedDeletions(), state.Users: b.access.Shared(), state.Mappings: b.statics.Shared(),
 		state.Topics: b.topics.Shared(), state.Groups: b.groups.Shared(), state.Modes: b.modes.Shared(),
 		state.Locks: b.locks.Shared(), state.Delays: b.delivery.SharedDelays(), state.Timer: b.delivery.SharedTimer(),
 		state.Offsets: b.offsets.Shared(), state.Order: b.receive.Engine().SharedOrder(), state.Mirrors: b.mirrors.Shared(),
 		state.Retirement: b.retire.Shared(), state.StaleOffsets: b.stale, state.PassedOver: b.passedOver,
-		state.Resets: b.resets, state.Readers: b.roster,
+		state.Resets: b.resets, state.Readers: b.roster, state.LiteSubscriptions: b.lite,
 	}, b.state.origin)
 	if err != nil || b.self.IsSlave() {
 		return err

@@ -18,11 +18,12 @@ const maxDeletions = 40_000
 // Tick expires subscriptions and lite topics when their intervals are over. Its calls must not overlap.
 func (svc *Service) Tick(stop <-chan struct{}) {
 	c, now := svc.o.Config.Broker(), clock.Steady(svc.o.Clock)
-	if now-svc.subscriptionsChecked >= c.LiteSubscriptionCheckInterval {
-		svc.subscriptionsChecked = now
+	if isSlave := svc.o.Self.IsSlave(); isSlave != svc.wasSlave ||
+		now-svc.subscriptionsChecked >= c.LiteSubscriptionCheckInterval {
+		svc.subscriptionsChecked, svc.wasSlave = now, isSlave
 		svc.expireSubscriptions()
 	}
-	if svc.topicsChecked == 0 || svc.o.Self.IsSlave() { // a new master does not know the subscribers yet
+	if svc.topicsChecked == 0 || svc.o.Self.IsSlave() { // a new master may not know all subscribers yet
 		svc.topicsChecked = now
 	} else if now-svc.topicsChecked >= c.LiteTtlCheckInterval {
 		svc.topicsChecked = now

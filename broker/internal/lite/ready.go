@@ -2,6 +2,7 @@ package lite
 
 import (
 	"hash/maphash"
+	"maps"
 	"slices"
 
 	"skylark/codec"
@@ -24,7 +25,7 @@ func (svc *Service) Wake(queue, groupName string) {
 	svc.mu.Lock()
 	for _, name := range [...]string{queue, parent} {
 		for s := range svc.listeners[name] {
-			if groupName != "" && groupName != s.group {
+			if s.dormant || groupName != "" && groupName != s.group {
 				continue
 			}
 			if !s.isReady[queue] {
@@ -78,7 +79,26 @@ func (svc *Service) Reader(parent, groupName, clientID string) (*Reader, error) 
 	if err != nil {
 		return nil, err
 	}
-	return &Reader{svc, keyOf(g, clientID), parent}, nil
+	key := keyOf(g, clientID)
+	svc.rouse(key)
+	return &Reader{svc, key, parent}, nil
+}
+
+// rouse makes the list of ready queues of a dormant subscriber.
+func (svc *Service) rouse(key clientKey) {
+	svc.mu.Lock()
+	s := svc.subscribers[key]
+	if s == nil || !s.dormant {
+		svc.mu.Unlock()
+		return
+	}
+	queues := slices.Sorted(maps.Keys(s.queues))
+	s.dormant = false
+	svc.mu.Unlock()
+	if key.id == "" {
+		queues = Queues(svc.o.Store, s.parent)
+	}
+	svc.announce(key.group, queues)
 }
 
 // WaitID is the queue id under which the pop must park.

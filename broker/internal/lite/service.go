@@ -2,7 +2,8 @@
 // Single clients subscribe to it, and their group pops it in order.
 //
 // Each subscriber has a list of the queues that may have something for it, so a pop costs nothing for idle ones.
-// Subscriptions live in memory; clients repeat them every 30 seconds.
+// Clients repeat their subscriptions only every 30 seconds, so replicas share them through state records, and a file
+// takes them over a clean stop.
 package lite
 
 import (
@@ -22,6 +23,8 @@ import (
 	"skylark/config"
 	"skylark/internal/clock"
 	"skylark/internal/slowlock"
+	"skylark/internal/tablelog"
+	"skylark/internal/vfs"
 	"skylark/reactor"
 	"skylark/store"
 )
@@ -36,6 +39,9 @@ type Options struct {
 	Topics  *topic.Manager
 	Groups  *group.Manager
 	Offsets *offset.Manager
+	FS      vfs.FS
+	// File exists only between a clean stop and the next start.
+	File string
 
 	// MaxDeletions, unless 0, replaces maxDeletions.
 	MaxDeletions int
@@ -70,13 +76,15 @@ type Store interface {
 	Deletions() map[string]store.PhyOffset
 }
 
-// Service keeps the subscriptions and expires idle lite topics.
+// Service keeps the subscriptions, as a tablelog.Shared, and expires idle lite topics.
 type Service struct {
 	o        Options
 	expiring atomic.Pointer[[]string] // the queues that are being deleted
 	deleting slowlock.Mutex           // is held while they are
 	// When Tick last looked, in steady ms.
 	subscriptionsChecked, topicsChecked int64
+	wasSlave                            bool
+	unshared                            tablelog.Dirty[subscription]
 
 	mu          sync.Mutex
 	subscribers map[clientKey]*subscriber

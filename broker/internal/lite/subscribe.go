@@ -37,22 +37,23 @@ type subscriber struct {
 	parent string
 	queues map[string]bool // its keys in Service.listeners
 	via    reactor.Conn
-	synced int64 // steady ms
+	synced int64 // steady ms; 0 while its time runs on another broker
 	polled int64 // ms
 	member bool  // its client was one when it last subscribed; the broker knows none behind RocketMQ's proxy
 
 	ready   []string // queues to look at, the longest waiting first
 	isReady map[string]bool
 	watched bool // its client has asked for notifications
+	dormant bool // ready is not kept until its next pop, which looks at all its queues
 }
 
-// Subscribe changes the lite topics of a client. It may wait for the disk.
+// Subscribe changes the lite topics of a client. It may wait for the disk. The response must wait for the replicas.
 func (svc *Service) Subscribe(change *body.LiteSubscription, via reactor.Conn) error {
 	g, err := svc.boundGroup(change.Group, change.Topic)
 	if err != nil {
 		return err
 	}
-	if err := svc.o.MayMove(); err != nil && svc.MovesOffsets(change) {
+	if err := svc.o.MayMove(); err != nil && movesOffsets(change, g) {
 		return err
 	}
 	key, attributes := keyOf(g, change.ClientID), g.Config.Attributes
@@ -97,13 +98,8 @@ func (svc *Service) Subscribe(change *body.LiteSubscription, via reactor.Conn) e
 	return err
 }
 
-// MovesOffsets reports whether a change may move its group. Then the response must wait for the replicas, even if the group
-// is there already: an earlier request may have moved it and failed.
-func (svc *Service) MovesOffsets(change *body.LiteSubscription) bool {
-	g := svc.o.Groups.Get(change.Group)
-	if g == nil {
-		return false
-	}
+// movesOffsets reports whether a change may move its group.
+func movesOffsets(change *body.LiteSubscription, g *group.Group) bool {
 	attributes := g.Config.Attributes
 	switch change.Action {
 	case body.LitePartialAdd:
@@ -145,14 +141,7 @@ func checkChange(change *body.LiteSubscription, g *group.Group, key clientKey) (
 // apply makes all of a change or nothing. queues is sorted. The caller holds mu.
 func (svc *Service) apply(key clientKey, change *body.LiteSubscription, queues []string, via reactor.Conn, quota int,
 ) (removed []string, err error) {
-	s := svc.subscribers[key]
-	if s != nil && s.parent != change.Topic { // the group was bound anew
-		svc.drop(s)
-		s = nil
-	}
-	if s == nil {
-		s = &subscriber{clientKey: key, parent: change.Topic, queues: map[string]bool{}, isReady: map[string]bool{}}
-	}
+	s := svc.subscriberOf(key, change.Topic)
 	var added []string
 	for _, name := range queues {
 		if !s.queues[name] && (change.Action == body.LitePartialAdd || change.Action == body.LiteCompleteAdd) {
@@ -175,11 +164,29 @@ func (svc *Service) apply(key clientKey, change *body.LiteSubscription, queues [
 	}
 	s.via, s.synced = via, clock.Steady(svc.o.Clock)
 	for _, name := range added {
-		nested.Inner(svc.listeners, name)[s], s.queues[name], svc.subscribers[key] = true, true, s
-		svc.count++
+		svc.add(s, name)
 	}
 	svc.remove(s, removed...)
 	return removed, nil
+}
+
+// subscriberOf returns a client's subscriber, or a new one that add will list. The caller holds mu.
+func (svc *Service) subscriberOf(key clientKey, parent string) *subscriber {
+	if s := svc.subscribers[key]; s != nil && s.parent == parent {
+		return s
+	} else if s != nil { // the group was bound anew
+		svc.drop(s)
+	}
+	return &subscriber{clientKey: key, parent: parent, queues: map[string]bool{}, isReady: map[string]bool{}}
+}
+
+// add begins a subscription unless it exists. The caller holds mu.
+func (svc *Service) add(s *subscriber, name string) {
+	if !s.queues[name] {
+		nested.Inner(svc.listeners, name)[s], s.queues[name], svc.subscribers[s.clientKey] = true, true, s
+		svc.count++
+		svc.unshared.Add(subscription{s.clientKey, name})
+	}
 }
 
 // remove ends some subscriptions, and forgets a subscriber that has none left. The caller holds mu.
@@ -189,6 +196,7 @@ func (svc *Service) remove(s *subscriber, queues ...string) {
 		delete(s.isReady, name)
 		nested.Delete(svc.listeners, name, s)
 		svc.count--
+		svc.unshared.Add(subscription{s.clientKey, name})
 	}
 	if s.ready = slices.DeleteFunc(s.ready, func(name string) bool { return !s.isReady[name] }); len(s.queues) == 0 {
 		delete(svc.subscribers, s.clientKey)
@@ -260,13 +268,20 @@ func (svc *Service) seek(groupName string, option *body.OffsetOption, queues ...
 	return svc.o.Offsets.Save()
 }
 
-// expireSubscriptions forgets the clients that have stopped repeating theirs.
+// expireSubscriptions forgets the clients that have stopped repeating theirs. A slave leaves the inherited ones to its master,
+// and a new master gives them their full time.
 func (svc *Service) expireSubscriptions() {
-	limit := clock.Steady(svc.o.Clock) - svc.o.Config.Broker().LiteSubscriptionCheckTimeoutMills
+	c, now := svc.o.Config.Broker(), clock.Steady(svc.o.Clock)
 	svc.mu.Lock()
 	defer svc.mu.Unlock()
+	isSlave := svc.o.Self.IsSlave() // read with mu, so that no pop of a new master is made dormant
 	for _, s := range svc.subscribers {
-		if s.synced < limit {
+		switch {
+		case isSlave && c.EnableControllerMode:
+			s.inherit()
+		case s.synced == 0 && !isSlave:
+			s.synced = now
+		case s.synced != 0 && now-s.synced > c.LiteSubscriptionCheckTimeoutMills:
 			svc.drop(s)
 		}
 	}

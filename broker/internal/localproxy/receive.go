@@ -89,9 +89,8 @@ func (b *Backend) SubscribeLite(ctx context.Context, c *backend.Call, broker str
 	} else if err != nil {
 		return err
 	}
-	lite := b.o.Receive.Lite()
-	if err := lite.Subscribe(change, nil); err != nil || !lite.MovesOffsets(change) {
+	if err := b.o.Admit.Progress(); err != nil {
 		return err
 	}
-	return b.o.Durable.Wait(0)
+	return b.awaitStored(0, b.o.Receive.Lite().Subscribe(change, nil))
 }

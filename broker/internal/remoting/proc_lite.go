@@ -33,17 +33,6 @@ func parseLitePop(r *rpc.Request, out *codec.PopMessageRequestHeader) bool {
 	return true
 }
 
-// subscribeIn is subscribe, which counts as progress if it moves offsets.
-func (p liteProcessor) subscribeIn(o *Options) func(*rpc.Request, *body.LiteSubscriptionCtlRequestBody) response {
-	confirmed := progress(o, p.subscribe)
-	return func(r *rpc.Request, q *body.LiteSubscriptionCtlRequestBody) response {
-		if !slices.Contains(q.SubscriptionSet, nil) && slices.ContainsFunc(q.SubscriptionSet, p.lite.MovesOffsets) {
-			return confirmed(r, q)
-		}
-		return p.subscribe(r, q)
-	}
-}
-
 func (p liteProcessor) subscribe(r *rpc.Request, q *body.LiteSubscriptionCtlRequestBody) response {
 	if len(q.SubscriptionSet) == 0 || slices.Contains(q.SubscriptionSet, nil) {
 		return failure(codec.RespIllegalOperation, "subscriptionSet is empty, or has a null")

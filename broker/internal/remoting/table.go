@@ -77,7 +77,7 @@ func addConsumeRows(t *reqtable.Table, p *pools, o *Options) {
 
 func addLiteRows(t *reqtable.Table, p *pools, o *Options) {
 	l := liteProcessor{o.Receive.Lite()}
-	addShared(t, codec.ReqLiteSubscriptionCtl, p.consumerManage, withBody(l.subscribeIn(o)))
+	addShared(t, codec.ReqLiteSubscriptionCtl, p.consumerManage, withBody(progress(o, l.subscribe)))
 	t.Add(codec.ReqGetBrokerLiteInfo, p.admin, reqtable.Cluster, reqtable.Get, shows(l.lite.BrokerInfo))
 	t.Add(codec.ReqGetParentTopicInfo, p.admin, reqtable.Topic, reqtable.Get, withHeader(l.parent))
 	t.Add(codec.ReqGetLiteTopicInfo, p.admin, reqtable.Topic, reqtable.Get, withHeader(asks(l.lite.TopicInfo, jsonResult)))

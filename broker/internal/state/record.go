@@ -37,6 +37,7 @@ const (
 	PassedOver
 	Resets
 	Readers
+	LiteSubscriptions
 	tableCount
 )
 

@@ -39,6 +39,7 @@ const (
 // Options describe a client.
 type Options struct {
 	Addr        string
+	ClientID    string // a new one by default
 	Namespace   string
 	Topic       string
 	Group       string // empty for a producer
@@ -92,7 +93,7 @@ func New(o Options) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &Client{ID: rand.Text(), API: pb.NewMessagingServiceClient(conn), o: o, conn: conn,
+	c := &Client{ID: cmp.Or(o.ClientID, rand.Text()), API: pb.NewMessagingServiceClient(conn), o: o, conn: conn,
 		topic: &pb.Resource{ResourceNamespace: o.Namespace, Name: o.Topic}, kind: pb.ClientType_PRODUCER,
 		endpoints: &pb.Endpoints{Scheme: pb.AddressScheme_IPv4, Addresses: []*pb.Address{{Host: host, Port: int32(port)}}}}
 	if o.Group != "" {
