@@ -60,7 +60,7 @@ func Catalog() []Operation {
 		operation("topic delete", (*Session).DeleteTopic, "Delete a topic with its messages", "orders"),
 
 		operation("group list", (*Session).ListGroups, "List consumer groups, the largest lag first", "--limit 10"),
-		operation("group get", (*Session).GetGroup, "Show a group's members, and each queue's lag and owner", "billing"),
+		operation("group get", (*Session).describeGroup, "Show a group's members, and each queue's lag and owner", "billing"),
 		operation("group diagnose", (*Session).DiagnoseGroup, "Say why a group is behind", "billing"),
 		operation("group create", (*Session).CreateGroup, "Create a group", "billing --max-retries 5"),
 		operation("group update", (*Session).UpdateGroup, "Change a group", "billing --enabled=false"),

@@ -46,7 +46,8 @@ var explanations = map[Cause]struct{ summary, advice string }{
 	MissingTopic: {"The group subscribes to a topic that no broker has",
 		"Check the topic's name in the consumers, or create the topic."},
 	FormerBrokerDown: {"A queue of a static topic has moved, and its former broker is down",
-		"Pull and ordered consumers wait for it. Start that broker. If it is lost for good, give up its messages: " +
+		"Pull and ordered consumers wait for it, and other consumers get its messages later. The lag leaves those out. " +
+			"Start that broker. If it is lost for good, give up its messages: " +
 			"start an empty broker of that name, and run mqadmin updateStaticTopic -fr true with the present number of queues."},
 	UnequalSubscriptions: {"The members subscribe differently",
 		"Give all members the same topics and filters, or use separate groups. Until then messages are skipped or left."},

@@ -9,14 +9,26 @@ import (
 	"skylark/codec/body"
 )
 
-// stranded is a logical queue of a static topic in which a group has not got past a segment whose broker is down.
+// stranded is a logical queue of a static topic in which a group may have messages left on a broker that is down.
 type stranded struct {
 	id     int32
 	former string
 	head   body.MessageQueue
+	// bypassed says that unordered pops have begun a later segment. Only the former broker knows what they have left.
+	bypassed bool
 }
 
-// strandedQueues asks about maxAskedTopics at most. It ignores errors, since the user may lack the right to read topics.
+// describeGroup is GetGroup with a warning if the lag leaves out a former broker.
+func (s *Session) describeGroup(ctx context.Context, a *GroupArgs) (*Group, error) {
+	g, err := s.GetGroup(ctx, a)
+	if err == nil && g.mapped {
+		s.strandedQueues(ctx, g)
+	}
+	return g, err
+}
+
+// strandedQueues warns of what it finds. It asks about maxAskedTopics at most, and ignores errors, since the user may lack
+// the right to read topics.
 func (s *Session) strandedQueues(ctx context.Context, g *Group) (list []stranded) {
 	if s.Direct != "" { // the other brokers are unknown
 		return nil
@@ -30,14 +42,19 @@ func (s *Session) strandedQueues(ctx context.Context, g *Group) (list []stranded
 	all := s.fork()
 	all.Cluster, all.Broker = "", ""
 	found := make([][]stranded, min(len(names), maxAskedTopics))
-	parallel(len(found), func(i int) { found[i] = all.strandedIn(ctx, g.Name, names[i]) })
+	parallel(len(found), func(i int) { found[i] = all.strandedIn(ctx, g, names[i]) })
 	selected, _ := s.Readers(ctx) // they have been looked up
-	return slices.DeleteFunc(slices.Concat(found...), func(q stranded) bool {
+	list = slices.DeleteFunc(slices.Concat(found...), func(q stranded) bool {
 		return !slices.ContainsFunc(selected, func(b Broker) bool { return b.Name == q.head.BrokerName })
 	})
+	for _, q := range list {
+		s.missing(phrasef("the lag leaves out the older messages of %s on %s, which is down or lacks the topic", q.head.Topic,
+			q.former))
+	}
+	return list
 }
 
-func (s *Session) strandedIn(ctx context.Context, group, topic string) (list []stranded) {
+func (s *Session) strandedIn(ctx context.Context, g *Group, topic string) (list []stranded) {
 	h := &codec.TopicRequestHeader{TopicHeader: codec.TopicHeader{Logical: new(true)}, Topic: topic}
 	shares, _ := Ask[topicShare](ctx, s, s.Masters, Request(codec.ReqGetTopicConfig, h))
 	up := map[string]Broker{}
@@ -47,9 +64,10 @@ func (s *Session) strandedIn(ctx context.Context, group, topic string) (list []s
 		}
 	}
 	hasBegun := func(it body.LogicQueueMappingItem) bool {
-		at, err := s.storedOffset(ctx, up[it.BrokerName], group, topic, it.QueueID)
+		at, err := s.storedOffset(ctx, up[it.BrokerName], g.Name, topic, it.QueueID)
 		return err == nil && int64(at) > it.StartOffset
 	}
+	unordered := g.popsWithoutOrder(topic)
 	for _, r := range shares {
 		if r.Value.MappingDetail == nil {
 			continue
@@ -62,23 +80,30 @@ func (s *Session) strandedIn(ctx context.Context, group, topic string) (list []s
 					down = i
 				}
 			}
-			// Only the leader's list is up to date.
-			if down >= 0 && items[len(items)-1].BrokerName == r.Broker.Name && !slices.ContainsFunc(items[down+1:], hasBegun) {
+			if down < 0 || items[len(items)-1].BrokerName != r.Broker.Name { // only the leader's list is up to date
+				continue
+			}
+			if begun := slices.ContainsFunc(items[down+1:], hasBegun); !begun || unordered {
 				head := body.MessageQueue{Topic: topic, BrokerName: r.Broker.Name, QueueID: items[len(items)-1].QueueID}
-				list = append(list, stranded{id, items[down].BrokerName, head})
+				list = append(list, stranded{id, items[down].BrokerName, head, begun})
 			}
 		}
 	}
 	return list
 }
 
-// addStranded replaces the findings that would blame the consumers for these queues.
+func (g *Group) popsWithoutOrder(topic string) bool {
+	return (g.Config.Ordered == nil || !*g.Config.Ordered) &&
+		slices.ContainsFunc(g.Queues, func(q Progress) bool { return q.Topic == topic && q.Popped && !q.Ordered })
+}
+
+// addStranded replaces the findings that would blame the consumers for the queues that wait.
 func (d *Diagnosis) addStranded(list []stranded) {
 	if len(list) == 0 {
 		return
 	}
 	waits := func(q Progress) bool {
-		return slices.ContainsFunc(list, func(s stranded) bool { return s.head == q.key() })
+		return slices.ContainsFunc(list, func(s stranded) bool { return s.head == q.key() && !s.bypassed })
 	}
 	var kept []Finding
 	for _, f := range d.Findings {
@@ -94,7 +119,11 @@ func (d *Diagnosis) addStranded(list []stranded) {
 	for _, q := range list {
 		if key := [2]string{q.head.Topic, q.former}; !named[key] {
 			named[key] = true
-			d.add(FormerBrokerDown, nil, "queue {0} of {1} has older messages on {2}", q.id, q.head.Topic, q.former)
+			if q.bypassed {
+				d.add(FormerBrokerDown, nil, "queue {0} of {1} may have unfinished messages on {2}", q.id, q.head.Topic, q.former)
+			} else {
+				d.add(FormerBrokerDown, nil, "queue {0} of {1} has older messages on {2}", q.id, q.head.Topic, q.former)
+			}
 		}
 	}
 }

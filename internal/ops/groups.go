@@ -236,6 +236,7 @@ type Group struct {
 	sentBack    int64
 	hidden      []Progress // see insight.Group
 	ownersKnown bool
+	mapped      bool                  // see insight.Group
 	limits      map[string]rate.Usage // by broker
 }
 
@@ -258,7 +259,7 @@ func (s *Session) GetGroup(ctx context.Context, a *GroupArgs) (*Group, error) {
 			g.hidden = append(g.hidden, progressOf(r.Broker.Name, q, false))
 		}
 		g.limits[r.Broker.Name] = rate.Usage{PerSecond: r.Value.Limit, Held: r.Value.Held, Waiting: r.Value.Waiting}
-		g.ownersKnown = g.ownersKnown || r.Value.KnowsOwners
+		g.ownersKnown, g.mapped = g.ownersKnown || r.Value.KnowsOwners, g.mapped || r.Value.Mapped
 		if g.differing == nil {
 			g.differing = r.Value.Differing
 		}

@@ -231,7 +231,7 @@ func (svc *Service) InspectGroup(h *insight.GroupHeader) (*insight.Group, error)
 		return nil, refusal.Newf(codec.RespSubscriptionGroupNotExist, "group %s does not exist", h.Group)
 	}
 	g := &insight.Group{KnowsOwners: true, Subscriptions: map[string]insight.Subscription{}, Pulled: svc.PulledQueues(h.Group),
-		Variants: map[string][]insight.Subscription{}}
+		Variants: map[string][]insight.Subscription{}, Mapped: len(svc.o.Statics.Mappings()) > 0}
 	clientIDs := map[uint64]string{}
 	if members := svc.o.Consumers.Get(h.Group); members != nil {
 		g.Differing = members.Differing()

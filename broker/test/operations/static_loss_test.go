@@ -2,7 +2,9 @@ package operations_test
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -292,6 +294,55 @@ func TestDiagnosisNamesTheFormerBrokerOfAStaticQueue(t *testing.T) {
 		c.A.HangUpAndStop()
 		f.a = c.B
 		require.Equal(f, []string{"former-broker-down: queue 1 of T has older messages on broker-a"}, f.findings(), "no lag")
+	})
+}
+
+// lagWarnings returns what group get says about its lag, and checks that this makes the result partial.
+func (f *fleet) lagWarnings() string {
+	_, err := f.plan("group get", "group=g")
+	require.NoError(f, err)
+	list, partial := f.last.Warnings()
+	list = slices.DeleteFunc(list, func(text string) bool { return !strings.HasPrefix(text, "the lag") })
+	require.Equal(f, len(list) > 0, partial)
+	return strings.Join(list, "\n")
+}
+
+// Only the former broker knows what an unordered group has left there, be it unread or unacknowledged.
+func TestUnorderedPopsThatGoOnWithoutAFormerBrokerAreNotHealthy(t *testing.T) {
+	for name, before := range map[string]func(*StaticCluster){
+		"unread":         func(*StaticCluster) {},
+		"unacknowledged": func(c *StaticCluster) { require.Len(c.A.T, popStatic(c.A, 5*time.Second, false), 2) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			afterAMove(t, func(f *fleet, c *StaticCluster) {
+				before(c)
+				require.Empty(f, f.lagWarnings())
+				c.A.HangUpAndStop()
+				Elapse(2 * time.Second)
+				const warning = "the lag leaves out the older messages of T on broker-a, which is down or lacks the topic"
+				c.B.Beat("c", Consumer(f, "g", 1, "T *"))
+				require.Equal(f, warning, f.lagWarnings())
+				require.Equal(f, []string{"d"}, ackAll(c.B, false))
+				f.a = c.B
+				require.Equal(f, []string{"former-broker-down: queue 1 of T may have unfinished messages on broker-a"}, f.findings())
+				require.Equal(f, warning, f.lagWarnings())
+				Start(f.T, f.setup)
+				Elapse(2 * time.Second)
+				require.Empty(f, f.lagWarnings())
+				require.EqualValues(f, 2, f.diagnosis().Lag)
+			})
+		})
+	}
+}
+
+func TestOrderedPopsThatHaveFinishedAFormerBrokerDoNotMissIt(t *testing.T) {
+	afterAMove(t, func(f *fleet, c *StaticCluster) {
+		c.B.CreateGroup("g", func(g *body.SubscriptionGroupConfig) { g.ConsumeMessageOrderly = true })
+		require.Equal(f, []string{"b", "c", "d"}, append(ackAll(c.A, true), ackAll(c.B, true)...))
+		c.A.HangUpAndStop()
+		f.a = c.B
+		require.Equal(f, []string{"healthy: "}, f.findings())
+		require.Empty(f, f.lagWarnings())
 	})
 }
 

@@ -52,6 +52,8 @@ type Group struct {
 	Variants map[string][]Subscription `json:"variants,omitempty"`
 	// Differing are two members that subscribe differently, each with its subscriptions.
 	Differing []string `json:"differing,omitempty"`
+	// Mapped says that the broker has a static topic whose older messages may lie on other brokers.
+	Mapped bool `json:"mapped,omitempty"`
 	// KnowsOwners is false in a view that was derived from Java's requests.
 	KnowsOwners bool `json:"knowsOwners"`
 	// Rate is the messages delivered per second, and SentBack the number given back, both over the last minute.

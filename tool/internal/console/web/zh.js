@@ -407,10 +407,11 @@ export default {
   'Raise the number of read queues until the group has finished them.': '请增加读队列数，直到该消费组消费完这些消息。',
   '{0} messages in queue {1} of {2} on {3}': '{3} 上 {2} 的队列 {1} 中有 {0} 条消息',
   'A queue of a static topic has moved, and its former broker is down': '静态主题的队列已迁移，而它原来所在的 Broker 已宕机',
-  "Pull and ordered consumers wait for it. Start that broker. If it is lost for good, give up its messages: start an empty broker of that name, and run mqadmin updateStaticTopic -fr true with the present number of queues.":
-    '拉取消费者和顺序消费者会等待它。请启动该 Broker。如果它已永久丢失，可以放弃其中的消息：' +
+  "Pull and ordered consumers wait for it, and other consumers get its messages later. The lag leaves those out. Start that broker. If it is lost for good, give up its messages: start an empty broker of that name, and run mqadmin updateStaticTopic -fr true with the present number of queues.":
+    '拉取消费者和顺序消费者会等待它，其他消费者稍后才会收到其中的消息。堆积量不包含这些消息。请启动该 Broker。如果它已永久丢失，可以放弃其中的消息：' +
     '启动一个同名的空 Broker，再按主题现有的队列数运行 mqadmin updateStaticTopic -fr true。',
   'queue {0} of {1} has older messages on {2}': '{1} 的队列 {0} 在 {2} 上有更早的消息',
+  'queue {0} of {1} may have unfinished messages on {2}': '{1} 的队列 {0} 在 {2} 上可能还有未消费完的消息',
   'One message stays unacknowledged': '一条消息一直未被确认',
   'offset {0} of queue {1} of {2} on {3} is not acknowledged': '{3} 上 {2} 的队列 {1} 的位点 {0} 尚未确认',
   'Later messages are finished. Its handler is still running, or has failed and waits for the retry.':
