@@ -268,8 +268,8 @@ func (svc *Service) seek(groupName string, option *body.OffsetOption, queues ...
 	return svc.o.Offsets.Save()
 }
 
-// expireSubscriptions forgets the clients that have stopped repeating theirs. A slave leaves the inherited ones to its master,
-// and a new master gives them their full time.
+// expireSubscriptions forgets the clients that have stopped repeating theirs. A slave leaves inherited ones to its
+// master, and a new master gives them their full time.
 func (svc *Service) expireSubscriptions() {
 	c, now := svc.o.Config.Broker(), clock.Steady(svc.o.Clock)
 	svc.mu.Lock()
