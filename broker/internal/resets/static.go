@@ -45,11 +45,14 @@ func (t *Table) LeadsBack(q pop.GroupQueue, c Client) bool {
 	})
 }
 
-// Advance shortens the way back of a reset that no consumer has heard of, since pops have moved the group on.
+// Advance shortens the way back of a reset that no consumer has heard of, since pops have moved the group on. One that they
+// have passed is removed, or it would count again when a commit in an earlier segment takes the group back to its offset.
 func (t *Table) Advance(q pop.GroupQueue, to codec.QueueOffset) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if r := t.held(q); r != nil && !r.Heard && r.Logical != nil && to > r.target() {
+	if r := t.held(q); r == nil && t.pending[reader{GroupQueue: q}] != nil {
+		t.set(reader{GroupQueue: q}, nil)
+	} else if r != nil && !r.Heard && r.Logical != nil && to > r.target() {
 		shorter := *r
 		if shorter.Logical = nil; to < 0 {
 			shorter.Logical = new(to - Earlier)
