@@ -110,7 +110,7 @@ func (svc *Service) startUnlessBegun(q *statictopic.Queue, i int, group string) 
 	return next.commit(group, next.Physical(0))
 }
 
-// CarryLosses is called before the broker stores a mapping, so that a move keeps what the groups are owed after a loss.
+// CarryLosses is called before the broker stores a mapping, so that a move keeps what the groups are owed, as after a loss.
 // A broker that does not answer must not stop the change, since it may be the lost one.
 func (svc *Service) CarryLosses(next *body.TopicQueueMappingDetail) {
 	own := svc.o.Statics.Get(next.Topic)
@@ -132,8 +132,23 @@ func (svc *Service) CarryLosses(next *body.TopicQueueMappingDetail) {
 			}
 		}
 		asked[items[n-2].BrokerName] = true
-		_, _ = svc.inherit(next.Topic, items[n-2].BrokerName) // a group's first pop and Trim repeat it
+		if _, err := svc.inherit(next.Topic, items[n-2].BrokerName); err == nil { // a group's first pop and Trim repeat it
+			svc.oweReaders(svc.segment(queueOf(next.Topic, items), n-2))
+		}
 	}
+}
+
+// oweReaders adds the groups that have read a segment, but not yet this broker, to the OwedGroups. Package newqueues finds
+// them too, but in the background, so that a failover could put their first pop before it.
+func (svc *Service) oweReaders(former segment) {
+	groups, err := former.groups()
+	svc.owe(former.topic, slices.DeleteFunc(groups, func(group string) bool {
+		found := false
+		if err == nil && len(svc.o.Offsets.Offsets(group, former.topic)) == 0 {
+			_, found, err = former.progress(group, false)
+		}
+		return !found
+	}))
 }
 
 // followsLoss reports whether one of this broker's lists has a lost segment. It gets each other broker's mapping once.
