@@ -7,6 +7,7 @@ import (
 	"skylark/broker/internal/consume"
 	"skylark/broker/internal/durable"
 	"skylark/broker/internal/local"
+	"skylark/broker/internal/static"
 	"skylark/broker/statictopic"
 	"skylark/codec"
 	"skylark/codec/body"
@@ -49,10 +50,14 @@ func sentOneway(r *rpc.Request) bool {
 func (p *consumerProcessor) commit(r *rpc.Request, h *codec.UpdateConsumerOffsetRequestHeader) response {
 	// Apache's Go client does not mark its one-way requests.
 	oneway := sentOneway(r) || r.Cmd.Language == codec.LanguageGo && r.Cmd.Version < codec.Version500
-	c := peerOf(r)
+	c, awaited := peerOf(r), !sentOneway(r)
 	c.Slave = r.Cmd.Get(tablesync.ExtFromSlave) != ""
 	if resp, ok := p.static.serve(r, &h.TopicHeader, h.Topic, h.QueueID, func(q *statictopic.Queue) response {
-		return result(p.consume.CommitLogical(c, q, *h, oneway))
+		err := p.consume.CommitLogical(c, q, *h, oneway)
+		if err == nil && hasMoved(q) && awaited { // progress does not see a response from the background
+			err = p.durable.Wait(0)
+		}
+		return result(err)
 	}); ok {
 		return resp
 	}
@@ -91,6 +96,9 @@ func (p *consumerProcessor) offset(r *rpc.Request, h *codec.QueryConsumerOffsetR
 		return resp
 	}
 	resp := answer(query(h))
+	if p.static.IsAhead(h.ConsumerGroup, h.Topic, h.QueueID) {
+		resp.fields = append(resp.fields, field{static.AheadField, "true"})
+	}
 	if end := p.consume.PoppedUpTo(h.ConsumerGroup, h.Topic, h.QueueID); end > 0 && resp.code == codec.RespSuccess {
 		return whenConfirmed(r, p.durable, end, resp)
 	}

@@ -16,13 +16,15 @@ func (s staticQueues) serve(r *rpc.Request, h *codec.TopicHeader, topic string, 
 	switch q, err := s.Resolve(h, topic, id); {
 	case q == nil:
 		return result(err), err != nil
-	case q.Segments[0] == q.Head:
+	case !hasMoved(q):
 		return answer(q), true
 	default:
 		d := r.Defer()
 		return deferredResult(s.Go(func() { answer(q).sendDeferred(d) })), true
 	}
 }
+
+func hasMoved(q *statictopic.Queue) bool { return q.Segments[0] != q.Head }
 
 func offsetResult(at codec.QueueOffset, err error) response {
 	return headerResult(&codec.OffsetResponseHeader{Offset: at}, err)

@@ -84,6 +84,9 @@ func (svc *Service) ConsumerOffset(q *statictopic.Queue, h codec.QueryConsumerOf
 			return 0, err
 		case found && at > s.Physical(0):
 			svc.realign(q, h.ConsumerGroup) // a crash of an earlier segment's broker may have left lag there
+			if left, behind, err := svc.leftBefore(q, i, h.ConsumerGroup); behind || err != nil {
+				return left, err
+			}
 			return s.logicalProgress(at)
 		case found:
 			at, behind, err := svc.unfinished(q, i, h.ConsumerGroup, false)
@@ -103,6 +106,17 @@ func (svc *Service) ConsumerOffset(q *statictopic.Queue, h codec.QueryConsumerOf
 		return s.Logical(at), err
 	}
 	return 0, refusal.New(codec.RespQueryNotFound, "the group has no offset in this queue")
+}
+
+// leftBefore is unfinished for a group that has begun the segment i. That counts as the end of the earlier ones, unless its
+// pops have gone ahead.
+func (svc *Service) leftBefore(q *statictopic.Queue, i int, group string) (codec.QueueOffset, bool, error) {
+	if i == 0 {
+		return 0, false, nil
+	} else if ahead, err := svc.segment(q, i).isAhead(group); !ahead {
+		return 0, false, err
+	}
+	return svc.unfinished(q, i, group, false)
 }
 
 // unfinished returns the first offset that a group has left in the first n segments. Unless all is set, the segments before

@@ -114,10 +114,70 @@ func (svc *Service) mayPop(topic string, id int32, items []body.LogicQueueMappin
 		svc.o.Stale.Await(min(since, cmp.Or(svc.o.Stale.AwaitedSince(stale.Everyone), since)), []stale.Subscriber{s})
 		svc.o.Stale.Save()
 	}
-	// A pop without order need not wait for a broker that is down, since it finds that one's messages later. Nor need a group
-	// that has been let in before.
-	admitted := known && !svc.o.Offsets.HasReset(topic, p.Group, q.Last().QueueID)
-	return !behind && q.Last().Placed() && (err == nil || !p.Order || admitted)
+	place := stale.Place{Group: p.Group, Topic: topic, QueueID: q.Last().QueueID}
+	defer svc.o.Stale.Save()
+	switch {
+	case behind || !q.Last().Placed():
+		svc.endTurn(place)
+		return false
+	case err != nil && p.Order:
+		return known && svc.o.Stale.EntryAt(place) == stale.InTurn
+	case err != nil: // a pop without order finds the messages of a broker that is down later
+		return svc.o.Stale.SetEntry(place, stale.Ahead)
+	case p.Order:
+		svc.o.Stale.SetEntry(place, stale.InTurn) // without room, it will wait for a former broker that is down
+	}
+	return true
+}
+
+// endTurn makes ordered pops depend on the former brokers again.
+func (svc *Service) endTurn(p stale.Place) {
+	if svc.o.Stale.EntryAt(p) == stale.InTurn {
+		svc.o.Stale.SetEntry(p, stale.NoEntry)
+	}
+}
+
+// AheadField is in the response to a query for an offset in a physical queue if IsAhead holds.
+const AheadField = "ahead"
+
+// IsAhead reports whether a group has begun a physical queue although it may have messages left on a former broker.
+func (svc *Service) IsAhead(group, topic string, id int32) bool {
+	return svc.IsMapped(topic) && svc.o.Stale.EntryAt(stale.Place{Group: group, Topic: topic, QueueID: id}) == stale.Ahead
+}
+
+// dropEntries forgets how groups were let in, once their offsets tell the same.
+func (svc *Service) dropEntries() {
+	silent := map[string]bool{} // the topics for which a broker has not answered
+	for _, p := range svc.o.Stale.Entered() {
+		q, needed := svc.upTo(p), false
+		at, _ := svc.o.Offsets.Query(p.Group, p.Topic, p.QueueID)
+		switch {
+		case q == nil || len(q.Segments) == 1 || svc.o.Groups.Get(p.Group) == nil:
+		case at <= q.Last().Physical(0) || silent[p.Topic]:
+			needed = true
+		case svc.o.Stale.EntryAt(p) == stale.Ahead:
+			_, behind, err := svc.unfinished(q, len(q.Segments)-1, p.Group, false)
+			needed, silent[p.Topic] = behind || err != nil, err != nil
+		}
+		if !needed && !svc.o.Self.IsSlave() {
+			svc.o.Stale.SetEntry(p, stale.NoEntry)
+		}
+	}
+	svc.o.Stale.Save()
+}
+
+// upTo returns the segments of a logical queue up to a local one, or nil.
+func (svc *Service) upTo(p stale.Place) *statictopic.Queue {
+	if d := svc.o.Statics.Get(p.Topic); d != nil {
+		for _, items := range d.HostedQueues {
+			for i, it := range items {
+				if it.BrokerName == d.BrokerName && it.QueueID == p.QueueID {
+					return queueOf(p.Topic, items[:i+1])
+				}
+			}
+		}
+	}
+	return nil
 }
 
 // isBehind reports whether a group has messages left before a queue's last segment.

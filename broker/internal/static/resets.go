@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"skylark/broker/internal/resets"
+	"skylark/broker/internal/stale"
 	"skylark/broker/pop"
 	"skylark/broker/statictopic"
 	"skylark/client"
@@ -26,21 +27,31 @@ func (svc *Service) ResetsInBroker(topic string) bool {
 // reset it there. The offsets before that say nothing: the request may be a repeat, and broadcasting members commit none.
 func (svc *Service) PassOnReset(h *codec.ResetOffsetRequestHeader, after map[body.MessageQueue]codec.QueueOffset) error {
 	topic, d := h.Topic, svc.o.Statics.Get(h.Topic)
-	if d == nil || h.Timestamp < 0 {
+	if d == nil {
 		return nil
 	}
-	for _, items := range d.HostedQueues {
+	for q := range after {
+		svc.endTurn(stale.Place{Group: h.Group, Topic: topic, QueueID: q.QueueID})
+	}
+	if svc.o.Stale.Save(); h.Timestamp < 0 {
+		return nil
+	}
+	for id, items := range d.HostedQueues {
 		for i, item := range items[:len(items)-1] {
 			to, reset := after[svc.o.Self.Queue(topic, item.QueueID)]
 			if item.BrokerName != d.BrokerName || !reset {
 				continue
 			}
 			q := queueOf(topic, items)
-			if !q.Segments[i+1].Placed() || !svc.leavesMessages(q, i, h.Group, to) {
+			if !svc.leavesMessages(q, i, h.Group, to) {
 				continue
 			}
-			if err := svc.passOn(q, i, h.Group, h.Timestamp); err != nil {
-				return err
+			if q.Segments[i+1].Placed() {
+				if err := svc.passOn(q, i, h.Group, h.Timestamp); err != nil {
+					return err
+				}
+			} else if taken, _, _ := svc.askSuccessor(topic, id, items[i+1]); taken { // it may have messages from before that time
+				_ = svc.passOn(q, i, h.Group, h.Timestamp) // it is still owed
 			}
 		}
 	}

@@ -127,6 +127,16 @@ func (s segment) progress(group string, orStart bool) (at codec.QueueOffset, fou
 	return at, err == nil, err
 }
 
+// isAhead is Service.IsAhead at the segment's broker, where the group has an offset.
+func (s segment) isAhead(group string) (bool, error) {
+	if s.local {
+		return s.svc.IsAhead(group, s.topic, s.QueueID), nil
+	}
+	answer, err := s.svc.ask(s.topic, s.BrokerName, codec.ReqQueryConsumerOffset, &codec.QueryConsumerOffsetRequestHeader{
+		TopicHeader: physical, ConsumerGroup: group, Topic: s.topic, QueueID: s.QueueID})
+	return err == nil && answer.Get(AheadField) == "true", err
+}
+
 func (s segment) commit(group string, at codec.QueueOffset) error {
 	if s.local {
 		return s.svc.o.Offsets.Commit(netip.AddrPort{}, group, s.topic, s.QueueID, at)

@@ -22,7 +22,8 @@ func movedQueue(t *testing.T, e *servicetest.Env) (*Service, *statictopic.Queue)
 			resp.Set("offset", onB[req.Code])
 		}
 	})
-	svc := New(Options{Config: e.Config, Clock: e.Clock, Store: e.Store, Offsets: e.Offsets, Registrar: r})
+	svc := New(Options{Config: e.Config, Clock: e.Clock, Store: e.Store, Offsets: e.Offsets, Statics: e.Statics,
+		Stale: e.Stale, Registrar: r})
 	t.Cleanup(svc.Close)
 	e.Put("first")
 	e.Put("second")

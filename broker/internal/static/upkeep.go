@@ -29,9 +29,12 @@ func (svc *Service) Start() {
 	svc.every(followUpInterval, svc.followUp)
 	svc.o.Tasks.Every(trimInterval, func() {
 		svc.mu.Lock()
-		defer svc.mu.Unlock()
 		clear(svc.commits)
 		clear(svc.gates)
+		svc.mu.Unlock()
+		if !svc.o.Self.IsSlave() {
+			svc.dropEntries()
+		}
 	})
 	svc.every(trimInterval, func(topic string, m *statictopic.Mapping) (err error) {
 		for retired, id := range m.Retired {

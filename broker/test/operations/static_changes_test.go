@@ -190,6 +190,23 @@ func ackAll(b *Instance, ordered bool) []string {
 	return PopTexts(got)
 }
 
+// Java's mqadmin does not tell a former leader that a move has ended, so that one hands the reset on as part of the move.
+func TestResetJustAfterAMoveKeepsItsTime(t *testing.T) {
+	afterAMove(t, func(f *fleet, c *StaticCluster) {
+		for i, next := range []*Instance{c.A, c.B, c.A} { // the empty segments pass on that d is unread
+			Elapse(2 * time.Second)
+			c.BeginMove(map[*Instance]*Instance{c.A: c.B, c.B: c.A}[next], next)
+			c.Place(next, int64(200+100*i))
+		}
+		c.Send(c.A, "e")
+		Elapse(10 * time.Millisecond)
+		millis := time.Now().UnixMilli()
+		c.Send(c.A, "f")
+		resetBoth(&StaticCluster{A: c.B, B: c.A}, millis) // the leader first
+		require.Equal(f, []string{"f"}, append(ackAll(c.B, true), ackAll(c.A, true)...))
+	})
+}
+
 func TestNewGroupGetsWhatIsSentWhileItWaitsAtAMove(t *testing.T) {
 	afterAMove(t, func(f *fleet, c *StaticCluster) {
 		pop := func(b *Instance) []Popped {

@@ -335,6 +335,65 @@ func TestUnorderedPopsThatGoOnWithoutAFormerBrokerAreNotHealthy(t *testing.T) {
 	}
 }
 
+func TestPullsGetWhatUnorderedPopsHaveLeftOnAFormerBroker(t *testing.T) {
+	for name, change := range map[string]func(*fleet, *StaticCluster) (leader *Instance){
+		"at once": func(_ *fleet, c *StaticCluster) *Instance { return c.B },
+		"later":   func(_ *fleet, c *StaticCluster) *Instance { Elapse(11 * time.Minute); return c.B },
+		"kill":    func(_ *fleet, c *StaticCluster) *Instance { Elapse(11 * time.Second); return c.B.Kill() },
+		"move": func(f *fleet, c *StaticCluster) *Instance {
+			last := f.startThird()
+			last.CreateGroup("g", nil)
+			c.BeginMove(c.B, last)
+			c.Place(last, 200)
+			return last
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			afterAMove(t, func(f *fleet, c *StaticCluster) {
+				c.A.HangUpAndStop()
+				require.Equal(f, []string{"d"}, ackAll(c.B, false))
+				require.Contains(f, c.B.Call(codec.ReqQueryConsumerOffset,
+					&codec.QueryConsumerOffsetRequestHeader{ConsumerGroup: "g", Topic: "T", QueueID: 1}, nil).Remark, "broker-a")
+				c.A = Start(f.T, f.setup)
+				leader := change(f, c)
+				Elapse(2 * time.Second)
+				require.Equal(f, []string{"b", "c", "d"}, resume(f.T, leader))
+
+				require.Equal(f, []string{"b", "c"}, ackAll(c.A, false))
+				Elapse(5 * time.Minute)
+				c.A.HangUpAndStop()
+				require.Empty(f, resume(f.T, leader), "it needs the former broker no more")
+			})
+		})
+	}
+}
+
+// An offset at the start of the new physical queue does not show that the group has come so far.
+func TestOrderedPopsWithAnOffsetAtTheNewBrokerWaitForTheFormer(t *testing.T) {
+	for name, prepare := range map[string]func(*fleet, *StaticCluster){
+		"committed": func(_ *fleet, c *StaticCluster) { Permitted(c.B.T, c.B.Do(physicalCommit(2, 0))) },
+		"reset and pulled": func(f *fleet, c *StaticCluster) {
+			require.Equal(f, []string{"b", "c", "d"}, append(ackAll(c.A, true), ackAll(c.B, true)...))
+			resetBoth(c, 0)
+			require.Equal(f, []string{"a", "b", "c", "d"}, resume(f.T, c.B))
+			Permitted(f, c.B.Do(physicalCommit(2, 0)))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			afterAMove(t, func(f *fleet, c *StaticCluster) {
+				prepare(f, c)
+				c.A.HangUpAndStop()
+				require.Empty(f, ackAll(c.B, true))
+			})
+		})
+	}
+}
+
+func physicalCommit(id int32, at codec.QueueOffset) *codec.Command {
+	return Request(codec.ReqUpdateConsumerOffset, &codec.UpdateConsumerOffsetRequestHeader{
+		TopicHeader: codec.TopicHeader{Logical: new(false)}, ConsumerGroup: "g", Topic: "T", QueueID: id, CommitOffset: at}, nil)
+}
+
 func TestOrderedPopsThatHaveFinishedAFormerBrokerDoNotMissIt(t *testing.T) {
 	afterAMove(t, func(f *fleet, c *StaticCluster) {
 		c.B.CreateGroup("g", func(g *body.SubscriptionGroupConfig) { g.ConsumeMessageOrderly = true })
