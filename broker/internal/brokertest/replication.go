@@ -223,6 +223,24 @@ func (g *Guided) Broker(conf string) *Instance {
 	return b
 }
 
+// VirtualQuorum starts three replicas with SYNC_FLUSH in virtual time. The first is the master. They replicate on the ports
+// from haPort on.
+func (g *Guided) VirtualQuorum(network *mem.Network, conf string, haPort int) (replicas []*Instance) {
+	conf += QuorumConf + "flushDiskType=SYNC_FLUSH\nenableControllerMode=true\ncontrollerAddr=" + OnlyController + "\n"
+	for i := range 3 {
+		b := Start(g.t, Setup{Conf: conf, Virtual: true, Network: network, FS: vfs.NewMem(), Namesrv: g.Dialer,
+			Prepare: func(b *Broker) {
+				b.Options.Listen = []string{fmt.Sprint("127.0.0.1:", haPort-1000+i)}
+				b.Options.ListenHA = fmt.Sprint("127.0.0.1:", haPort+i)
+				b.Options.ListenOn = func(addr string) (net.Listener, error) { return network.Listen(addr) }
+			}})
+		b.Eventually(func() bool { return !b.Self.Isolated.Load() })
+		replicas = append(replicas, b)
+	}
+	g.InSync(replicas[0], 3)
+	return replicas
+}
+
 // InSync waits until all of the replicas are in the SyncStateSet of m.
 func (g *Guided) InSync(m *Instance, n int) {
 	g.t.Helper()

@@ -70,6 +70,9 @@ func (c *StaticCluster) Place(leader *Instance, at int64) {
 	}
 }
 
+// Placed is false between BeginMove and Place.
+func (c *StaticCluster) Placed() bool { return c.items[len(c.items)-1].LogicOffset >= 0 }
+
 // ForgetFirstSegment leaves that one out of later moves, as mqadmin does once the leader has dropped it.
 func (c *StaticCluster) ForgetFirstSegment() { c.items = c.items[1:] }
 

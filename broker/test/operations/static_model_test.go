@@ -1,22 +1,31 @@
 package operations_test
 
 import (
+	"context"
+	"flag"
 	"fmt"
 	"math/rand/v2"
+	"net"
+	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	. "skylark/broker/internal/brokertest"
+	"skylark/client"
 	"skylark/codec"
 	"skylark/internal/vfs"
+	"skylark/reactor/mem"
 )
 
 const staticInvisible = 20 * time.Second
+
+var staticSeeds = flag.Uint64("static-seeds", 0, "how many seeds TestSequencesOfStaticFailovers runs")
 
 // logical is what staticModel knows of a message.
 type logical struct {
@@ -25,6 +34,7 @@ type logical struct {
 	done      bool
 	pulled    bool // only a commit says that it is done
 	retried   bool // it may return through a retry topic, in any order
+	rewound   bool // a reset has put it back into its queue, whatever its retries
 	repeats   bool // it may come although it is done
 }
 
@@ -40,6 +50,11 @@ type staticModel struct {
 	next    codec.QueueOffset // of the pull consumer, or -1 if none runs
 	resetTo *int              // the message of the last reset
 	story   []string
+
+	// These are set if each broker is a quorum.
+	guided   *Guided
+	replicas [2][]*Instance
+	outage   bool // one of them may lack a master
 }
 
 // TestSequencesOfStaticMoves checks that every message arrives, in the order of its key, and that none returns after its ack
@@ -60,12 +75,88 @@ func TestSequencesOfStaticMoves(t *testing.T) {
 	}
 }
 
+// TestSequencesOfStaticFailovers has the same checks. Since commits are confirmed, a failover may repeat nothing.
+func TestSequencesOfStaticFailovers(t *testing.T) {
+	seeds := uint64(40)
+	if testing.Short() || RaceEnabled {
+		seeds = 3
+	}
+	if *staticSeeds > 0 {
+		seeds = *staticSeeds
+	}
+	for seed := range seeds {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) { twoQuorums(t, seed, (*staticModel).run) })
+	}
+}
+
+func twoQuorums(t *testing.T, seed uint64, test func(*staticModel)) {
+	synctest.Test(t, func(t *testing.T) {
+		network := mem.NewNetwork()
+		dial := client.DialerFunc(func(ctx context.Context, _, addr string) (net.Conn, error) { return network.Dial(ctx, addr) })
+		newFleet(t, network, dial)
+		m := &staticModel{T: t, rnd: rand.New(rand.NewPCG(seed, 1)), ordered: seed%3 > 0, next: -1,
+			guided: StartGuidedOn(t, network, dial)}
+		for i, name := range []string{"broker-a", "broker-b"} {
+			conf := fleetConf + "initPopOffsetByCheckMsgInMem=false\nbrokerName=" + name + "\n"
+			m.replicas[i] = m.guided.VirtualQuorum(network, conf, 3000+10*i)
+		}
+		m.c = StaticClusterOf(t, m.replicas[0][0], m.replicas[1][0])
+		test(m)
+	})
+}
+
+func TestCommitInAMovedQueueOutlastsAFailover(t *testing.T) {
+	twoQuorums(t, 0, func(m *staticModel) {
+		c := moveWithBacklog(m.c)
+		Elapse(2 * time.Second)
+		c.B.Commit("g", "T", 1, 101)
+		m.failOver(1, func() {})
+		require.Empty(m, resume(m.T, c.B))
+	})
+}
+
+func TestFailoverJustAfterAMoveSkipsNothing(t *testing.T) {
+	twoQuorums(t, 0, func(m *staticModel) {
+		c := m.c
+		c.A.CreateGroup("g", nil)
+		c.A.Commit("g", "T", 1, 0)
+		Elapse(11 * time.Second) // B asks for other brokers' groups every 10 s, and after each step of the move
+		c.BeginMove(c.A, c.B)
+		m.failOver(1, func() {})
+		c.Place(c.B, 100)
+		m.failOver(1, func() {})
+		c.Send(c.B, "a")
+		c.Send(c.B, "b")
+		Elapse(10 * time.Millisecond)
+		require.Equal(m, []string{"a", "b"}, ackAll(c.B, true))
+	})
+}
+
+// A commit in an earlier segment puts the group back to the offset of the reset, which pops have long followed.
+func TestResetThatPopsHaveFollowedDoesNotReturnAfterAFailover(t *testing.T) {
+	twoQuorums(t, 0, func(m *staticModel) {
+		c := moveWithBacklog(m.c)
+		Elapse(2 * time.Second)
+		resetBoth(c, 0)
+		m.failOver(1, func() {})
+		m.failOver(0, func() { require.Equal(m, []string{"d"}, ackAll(c.B, false)) })
+		require.Equal(m, []string{"a"}, PopTexts(c.A.PopN("T", 1, time.Hour)))
+		require.Equal(m, []string{"b", "c", "d"}, resume(m.T, c.B))
+		c.B.Commit("g", "T", 1, 2)
+		got, _ := c.B.PullOn(1, 2)
+		require.Equal(m, []string{"c", "d"}, got)
+	})
+}
+
 func (m *staticModel) run() {
 	m.step("scope")
 	m.c.A.Commit("g", "T", 1, 0)
 	Elapse(11 * time.Second) // until it is saved
-	names := strings.Fields("send send move pop pop ack")
-	for rare := strings.Fields("pull pull pull ack reset reset scope restart kill unmount pause expire"); len(names) < 11; {
+	names, faults := strings.Fields("send send move pop pop ack"), "restart kill unmount"
+	if m.guided != nil {
+		names, faults = append(names, "failover"), "failover pull"
+	}
+	for rare := strings.Fields("pull pull pull ack reset reset scope " + faults + " pause expire"); len(names) < 11; {
 		names = append(names, rare[m.rnd.IntN(len(rare))])
 	}
 	for range 30 {
@@ -97,6 +188,9 @@ func (m *staticModel) step(name string) {
 	case "move":
 		m.moves++
 		meanwhile := []string{"pop", "restart", "kill", "reset", "send"}
+		if m.guided != nil {
+			meanwhile[1], meanwhile[2] = "failover", "failover"
+		}
 		if m.c.ReleaseFirst = m.rnd.IntN(2) == 0; m.c.ReleaseFirst {
 			m.tell(" release first")
 			meanwhile = meanwhile[:4] // no broker takes sends
@@ -134,6 +228,15 @@ func (m *staticModel) step(name string) {
 			m.forgetPulls()
 		}
 		Elapse(2 * time.Second) // until the other has its new address
+	case "failover":
+		m.failOver(i, func() {
+			if n := m.rnd.IntN(3); n == 0 {
+				m.pop(1-i, 1+m.rnd.IntN(4))
+				m.ack(1 - i)
+			} else if n == 1 && m.moves%2 != i && m.c.Placed() {
+				m.pull(1 + m.rnd.IntN(5))
+			}
+		})
 	case "unmount":
 		m.runFormerWithoutStore()
 	case "pause":
@@ -142,6 +245,29 @@ func (m *staticModel) step(name string) {
 		Elapse(staticInvisible + 2*time.Second)
 	}
 	Elapse(10 * time.Millisecond)
+}
+
+// failOver cuts the power of a master, and calls meanwhile before there is a new one.
+func (m *staticModel) failOver(i int, meanwhile func()) {
+	m.tell("AB"[i : i+1])
+	b, replicas := []**Instance{&m.c.A, &m.c.B}[i], m.replicas[i]
+	old, at := *b, slices.Index(replicas, *b)
+	s := old.Setup
+	s.FS = s.FS.(*vfs.MemFS).CrashClone(m.rnd.Uint64())
+	old.Net.SetHook(func(from, _ netip.AddrPort, _ int) mem.Fate { // only what was confirmed counts
+		return mem.Fate{Lost: from.String() == old.HAAddr().String()}
+	})
+	old.HangUpAndStop()
+	m.outage = true
+	meanwhile()
+	m.outage = false
+	leads := func(b *Instance) bool { return b != old && !b.Self.IsSlave() }
+	old.Eventually(func() bool { return slices.ContainsFunc(replicas, leads) })
+	*b = replicas[slices.IndexFunc(replicas, leads)]
+	old.Net.SetHook(nil)
+	replicas[at] = Start(m.T, s)
+	m.guided.InSync(*b, 3)
+	Elapse(2 * time.Second) // until the other has its new address
 }
 
 // forgetPulls allows for the commits that a kill takes. With them it can take the note that the pull consumer has followed
@@ -177,7 +303,7 @@ func (m *staticModel) reset(to, first int) {
 	millis := time.Now().UnixMilli()
 	for i, msg := range m.sent {
 		msg.repeats = msg.retried && (msg.repeats || !msg.done)
-		if msg.done, msg.pulled = i < to, false; i == to {
+		if msg.done, msg.pulled, msg.rewound = i < to, false, i >= to; i == to {
 			millis = msg.millis
 		}
 	}
@@ -193,6 +319,7 @@ func (m *staticModel) arrived(name string, before []string, inOrder bool) *logic
 	m.tell(name)
 	at, _ := strconv.Atoi(name[1:])
 	msg := m.sent[at]
+	msg.rewound = false
 	m.check(!msg.done || msg.repeats, "done, but returns: %s", name)
 	for i, other := range m.sent {
 		if inOrder && other.key == msg.key && i > at {
@@ -209,15 +336,19 @@ func (m *staticModel) arrived(name string, before []string, inOrder bool) *logic
 func (m *staticModel) pull(most int) (count int) {
 	leader := m.broker(m.moves)
 	if m.next < 0 {
-		at, err := strconv.Atoi(leader.MustCall(codec.ReqQueryConsumerOffset,
-			&codec.QueryConsumerOffsetRequestHeader{ConsumerGroup: "g", Topic: "T", QueueID: 1}, nil).Get("offset"))
-		require.NoError(m, err)
+		answer := leader.Call(codec.ReqQueryConsumerOffset,
+			&codec.QueryConsumerOffsetRequestHeader{ConsumerGroup: "g", Topic: "T", QueueID: 1}, nil)
+		if m.outage && answer.Code == codec.RespSystemError {
+			return 0
+		}
+		at, err := strconv.Atoi(answer.Get("offset"))
+		require.NoError(m, err, answer.Remark)
 		m.next = codec.QueueOffset(at)
 		m.tell("from ", at)
 		open := false
 		for _, msg := range m.sent {
 			msg.repeats = msg.repeats || open && (msg.done || msg.retried)
-			open = open || !msg.retried && (!msg.done || msg.repeats)
+			open = open || msg.rewound || !msg.retried && (!msg.done || msg.repeats)
 		}
 	}
 	if m.ordered {
@@ -225,10 +356,11 @@ func (m *staticModel) pull(most int) (count int) {
 	}
 	for count < most {
 		req := PullWith("g", "T", 1, m.next, func(h *codec.PullMessageHeader) { h.MaxMsgNums = 1 })
-		answer, h := leader.Pulled(leader.Do(req))
-		if answer.Code == codec.RespPullNotFound {
+		answer := leader.Do(req)
+		if answer.Code == codec.RespPullNotFound || m.outage && answer.Code == codec.RespSystemError {
 			break
 		}
+		_, h := leader.Pulled(answer)
 		m.check(slices.Contains([]int{codec.RespSuccess, codec.RespPullRetryImmediately, codec.RespPullOffsetMoved}, answer.Code),
 			"pull refused: %s", answer.Remark)
 		m.next = h.NextBeginOffset

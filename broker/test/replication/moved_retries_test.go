@@ -18,7 +18,6 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
-	"skylark/internal/vfs"
 	"skylark/reactor/mem"
 )
 
@@ -36,19 +35,7 @@ func startVirtualQuorum(t *testing.T, conf string) *virtualQuorum {
 	network := mem.NewNetwork()
 	dial := client.DialerFunc(func(ctx context.Context, _, addr string) (net.Conn, error) { return network.Dial(ctx, addr) })
 	q := &virtualQuorum{Guided: StartGuidedOn(t, network, dial), network: network}
-	conf += QuorumConf + PopConf + "flushDiskType=SYNC_FLUSH\nenableControllerMode=true\ncontrollerAddr=" + OnlyController +
-		"\nserverChannelMaxIdleTimeSeconds=1000000\n"
-	for i := range 3 {
-		b := Start(t, Setup{Conf: conf, Virtual: true, Network: q.network, FS: vfs.NewMem(), Namesrv: dial,
-			Prepare: func(b *Broker) {
-				b.Options.Listen = []string{fmt.Sprint("127.0.0.1:", 2000+i)}
-				b.Options.ListenHA = fmt.Sprint("127.0.0.1:", masterHAPort+i)
-				b.Options.ListenOn = func(addr string) (net.Listener, error) { return q.network.Listen(addr) }
-			}})
-		b.Eventually(func() bool { return !b.Self.Isolated.Load() })
-		q.replicas = append(q.replicas, b)
-	}
-	q.InSync(q.replicas[0], 3)
+	q.replicas = q.VirtualQuorum(network, conf+PopConf+"serverChannelMaxIdleTimeSeconds=1000000\n", masterHAPort)
 	return q
 }
 
