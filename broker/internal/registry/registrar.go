@@ -86,7 +86,8 @@ type Registrar struct {
 	nameTaken   sync.Map    // the error of checkName, by name server
 	ownAddrs    sync.Map    // the addresses that checkName has seen this broker use
 
-	partials atomic.Int64 // see partialVersion
+	partials      atomic.Int64 // see partialVersion
+	announcements atomic.Int64 // counts the calls of RegisterTopics
 }
 
 // Bounds of registerNameServerPeriod (Java), and how long a changed topic may wait for name servers.
@@ -192,8 +193,8 @@ func (r *Registrar) Renew() { r.renew(r.ctx, r.servers.Addrs()) }
 
 func (r *Registrar) renew(ctx context.Context, servers []string) {
 	r.atEach(servers, func(addr string) error {
-		version := r.o.Topics.DataVersion()
-		if err := r.renewAt(ctx, addr); err != nil || r.o.Topics.DataVersion() == version {
+		before := r.announcements.Load()
+		if err := r.renewAt(ctx, addr); err != nil || r.announcements.Load() == before {
 			return err
 		}
 		return r.renewAt(ctx, addr) // the change may have arrived first, and been undone
@@ -210,6 +211,7 @@ func (r *Registrar) renewAt(ctx context.Context, addr string) error {
 
 // RegisterTopics registers topics that were created or changed.
 func (r *Registrar) RegisterTopics(changed []*topic.Topic) {
+	r.announcements.Add(1)
 	whole, cancel := context.WithTimeout(r.ctx, topicChangedTimeout)
 	defer cancel()
 	for topics := range slices.Chunk(changed, maxWholeTopics) {
