@@ -15,8 +15,12 @@ import (
 // ErrOffsetReset means that a commit was ignored because an operator has reset the offset. Clients treat it as success.
 var ErrOffsetReset = refusal.New(codec.RespSuccess, "Offset has been previously reset")
 
-// Commit is CommitOffset for a client, whose offset may date from before a reset or a topic's deletion.
+// Commit is CommitOffset for a client, whose offset may date from before a reset or a topic's deletion. For a slave it
+// may write a file.
 func (svc *Service) Commit(c clients.Peer, h *codec.UpdateConsumerOffsetRequestHeader, oneway bool) error {
+	if c.Slave { // the group may have first started there while this broker was away
+		_, _ = svc.o.Groups.Find(h.ConsumerGroup) // CommitOffset refuses one that may not be created
+	}
 	stale := svc.checkCommit(c, h, oneway)
 	defer svc.o.Resets.Enter(queueOf(h)).Leave()
 	if svc.undoesReset(c, h, oneway) {

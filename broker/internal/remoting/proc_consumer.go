@@ -11,6 +11,7 @@ import (
 	"skylark/broker/statictopic"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/shared/reqtable"
 	"skylark/internal/shared/tablesync"
 	"skylark/reactor/rpc"
 )
@@ -45,6 +46,16 @@ func peerOf(r *rpc.Request) clients.Peer {
 
 func sentOneway(r *rpc.Request) bool {
 	return r.Cmd.Flag&(codec.FlagOneway|codec.FlagRelayedOneway) != 0
+}
+
+// commits serves those of clients on the event loop. A slave's may have to write a group.
+func (p *consumerProcessor) commits(o *Options) reqtable.Handler {
+	h := withHeader(progress(o, p.commit))
+	serve := h.Serve
+	h.Serve = func(r *rpc.Request, args any) bool {
+		return (!r.OnLoop() || r.Cmd.Get(tablesync.ExtFromSlave) == "") && serve(r, args)
+	}
+	return h
 }
 
 func (p *consumerProcessor) commit(r *rpc.Request, h *codec.UpdateConsumerOffsetRequestHeader) response {

@@ -57,7 +57,7 @@ func addConsumeRows(t *reqtable.Table, p *pools, o *Options) {
 	consumer := &consumerProcessor{o.Consume, o.Durable, staticQueues{o.StaticQueues}}
 	addShared(t, codec.ReqConsumerSendMsgBack, p.send, withHeader(consumer.sendBack))
 	// Clients do not wait for a commit. In a pool, their next one or the query of the queue's next owner could overtake it.
-	addShared(t, codec.ReqUpdateConsumerOffset, p.consumerManage, withHeader(progress(o, consumer.commit))).OnLoop = true
+	addShared(t, codec.ReqUpdateConsumerOffset, p.consumerManage, consumer.commits(o)).OnLoop = true
 	addShared(t, codec.ReqQueryConsumerOffset, p.consumerManage, withHeader(consumer.offset))
 	addShared(t, codec.ReqQueryAssignment, p.loadBalance, withBody(asks(consumer.consume.Assign, jsonResult)))
 	t.Add(codec.ReqSetMessageRequestMode, p.loadBalance, topicAndGroup, reqtable.Update,

@@ -31,6 +31,10 @@ func TestActingMaster(t *testing.T) {
 			m.Offsets.NextState(1)
 		})
 	})
+	t.Run("the group first starts on the slave", func(t *testing.T) {
+		t.Parallel()
+		testActingMaster(t, "", func(m *Instance) { m.Offsets.NextState(1) })
+	})
 }
 
 func testActingMaster(t *testing.T, accessConf string, beforeTheSlave func(m *Instance)) {
