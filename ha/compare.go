@@ -95,7 +95,7 @@ func (f *follower) beginMismatch(p store.PhyOffset) error {
 	}
 	size, _ := codec.RecordSize(m.own[:])
 	m.end, m.master = m.start+store.PhyOffset(size), m.own
-	if !m.own.isMessageAt(m.start) || m.end <= p || m.end > f.checkTo {
+	if !m.own.isMessageAt(m.start) || m.end <= p || m.end > f.checkTo || m.end == f.checkTo && !f.parses(m.start, size) {
 		return f.differs(p)
 	}
 	if !f.isCommonBoundary(m.start) {
@@ -106,6 +106,17 @@ func (f *follower) beginMismatch(p store.PhyOffset) error {
 	}
 	f.mismatch = m
 	return nil
+}
+
+// parses reports whether the lengths of a record add up. If those of the last one do not, it may end inside the master's.
+func (f *follower) parses(start store.PhyOffset, size int) bool {
+	seg, ok := f.log.ReadLog(start, size)
+	if !ok {
+		return false
+	}
+	defer seg.Owner.Release()
+	_, err := codec.ParseRecord(seg.Bytes, false)
+	return err == nil
 }
 
 // isCommonBoundary reports whether a record begins at start in the master's log too: the comparison began at the start of a

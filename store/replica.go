@@ -298,6 +298,13 @@ func (s *MessageStore) ReadLog(from PhyOffset, maxBytes int) (seg zerocopy.Segme
 // It offers the copy of each to accept, always in the same order, until that returns true. Otherwise it fails.
 type RepairSource func(ctx context.Context, from PhyOffset, n int, accept func([]byte) bool) error
 
+// WholeTo is the end of the last whole record. A slave's log may go on behind it.
+func (s *MessageStore) WholeTo() PhyOffset { return PhyOffset(s.cl.RecordBoundary()) }
+
+// Suspect has the log mended in the background if no record starts where a slave has stopped reading it. A slave cannot copy
+// past a damaged size or magic code. It does not wait.
+func (s *MessageStore) Suspect(p PhyOffset) { s.scrub.Suspect(p) }
+
 // AwaitsQueueEnds tells, with StopAtLoss, that a lost record which a replica may still supply can be the last one of a queue
 // that does not know of it. As a master, the store would give its queue offset to another message.
 func (s *MessageStore) AwaitsQueueEnds() bool { return s.repairs.AwaitsQueueEnds() }

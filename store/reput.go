@@ -56,7 +56,7 @@ type reputMessageService struct {
 	// wrote is called after entries were written.
 	wrote   func()
 	arrived func([]Arrival) // Listener.Arrived; it runs under mu, so it must not wait for a put
-	// copiedLoss hears of each tombstone that a slave dispatches.
+	// copiedLoss hears of each tombstone or damage that the dispatch of a slave meets.
 	copiedLoss func(base.Range)
 
 	position   atomic.Int64 // every record before it has its entry
@@ -236,9 +236,12 @@ func (s *reputMessageService) writeEntries(end PhyOffset) (err error) {
 	}()
 	for range s.limit {
 		if !s.pending {
+			from := int64(s.walker.At)
 			ok, err := s.walker.Next(end, &s.record)
 			if IsCorrupt(err) {
 				s.log.Error("damaged record not dispatched", "err", err)
+				last := int64(s.walker.At) - 1 // the walker may have entered the next file first
+				s.noteLoss(max(from, last-last%s.cl.Files.FileSize), last+1)
 			} else if err != nil {
 				return err
 			}
@@ -254,8 +257,8 @@ func (s *reputMessageService) writeEntries(end PhyOffset) (err error) {
 		if applied && !s.mayWait {
 			return errListenerWaits
 		}
-		if d := &s.record; d.IsLoss() && s.cl.Following() {
-			s.copiedLoss(base.Range{From: int64(d.PhyOffset), To: int64(d.PhyOffset) + int64(d.Size)})
+		if d := &s.record; d.IsLoss() {
+			s.noteLoss(int64(d.PhyOffset), int64(d.PhyOffset)+int64(d.Size))
 		}
 		if s.record.Consumable() {
 			if err := s.table.Add(&s.record, s.mayWait, s.added); err != nil {
@@ -274,6 +277,12 @@ func (s *reputMessageService) writeEntries(end PhyOffset) (err error) {
 	}
 	to = s.walker.At
 	return nil
+}
+
+func (s *reputMessageService) noteLoss(from, to int64) {
+	if s.cl.Following() {
+		s.copiedLoss(base.Range{From: from, To: to})
+	}
 }
 
 // noteArrival notes an entry of the current record for Listener.Arrived.

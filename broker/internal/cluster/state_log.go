@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -37,6 +38,8 @@ type FollowStateHeader struct {
 	Complete bool            `ext:"complete"`
 	ReadFrom store.PhyOffset `ext:"readFrom"`
 	LogEnd   store.PhyOffset `ext:"logEnd"`
+	// WholeTo is the end of the last whole record.
+	WholeTo store.PhyOffset `ext:"wholeTo"`
 	// Offered means that the slave has dealt with FollowStateResponse.Blank. In controller mode the body is its image.
 	Offered bool `ext:"offered"`
 	// DiskFull means that the replica with this ID would refuse producers.
@@ -93,6 +96,7 @@ func (node *Node) ServeFollowState(c reactor.Conn, h *FollowStateHeader) (*Follo
 		return nil, ErrNotMaster
 	}
 	node.addFollower(&follower{conn: c, id: h.ID, brokerID: h.BrokerID, diskFull: h.DiskFull})
+	node.o.Store.Suspect(cmp.Or(h.WholeTo, h.ReadFrom))
 	if h.Complete && !h.Offered && !node.o.State.Logging() {
 		return &FollowStateResponse{Blank: true}, nil
 	}
@@ -139,7 +143,7 @@ func (node *Node) askToFollow(ctx context.Context, offered bool, readers string)
 	full := node.diskFull()
 	codec.EncodeHeader(req, &FollowStateHeader{Group: node.GroupName(), Complete: st.Complete, ReadFrom: st.ReadFrom,
 		LogEnd: node.o.Store.MaxPhyOffset(), Offered: offered, DiskFull: full, ID: node.Replicas().ID,
-		BrokerID: node.o.Config.Broker().BrokerId, Readers: readers})
+		BrokerID: node.o.Config.Broker().BrokerId, Readers: readers, WholeTo: node.o.Store.WholeTo()})
 	if offered && node.controlled != nil {
 		req.Body = node.o.State.Image()
 	}

@@ -180,7 +180,7 @@ func (r *Repairer) NoteUnconfirmed() error {
 	return nil
 }
 
-// NoteDispatch is NoteReplay for a tombstone that a slave has copied. It does not wait.
+// NoteDispatch is NoteReplay for a tombstone or damage that a slave has copied. It does not wait.
 func (r *Repairer) NoteDispatch(in base.Range) {
 	r.update(r.remember(in).Range, func(w *wantedRange) { w.dispatched = true })
 }

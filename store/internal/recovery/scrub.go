@@ -11,6 +11,7 @@ import (
 	"skylark/codec"
 	"skylark/internal/clock"
 	"skylark/store/internal/base"
+	"skylark/store/internal/commitlog"
 	"skylark/store/internal/index"
 	"skylark/store/internal/record"
 )
@@ -35,6 +36,9 @@ type Scrubber struct {
 	index   *index.Service
 	running sync.WaitGroup
 
+	// suspects has the offset that Suspect was last told of.
+	suspects chan int64
+
 	passes, position atomic.Int64
 	// The end of the log and when it was first seen; owned by run.
 	logEnd  codec.PhyOffset
@@ -42,13 +46,14 @@ type Scrubber struct {
 }
 
 func NewScrubber(repairs *Repairer, x *index.Service) *Scrubber {
-	return &Scrubber{repairs: repairs, index: x}
+	return &Scrubber{repairs: repairs, index: x, suspects: make(chan int64, 1)}
 }
 
 func (c *Scrubber) Start() {
 	c.repairs.WaitAgain() // recovery may have taken long
 	c.running.Go(c.restoreLost)
 	c.running.Go(c.run)
+	c.running.Go(c.checkSuspects)
 }
 
 // Close waits for the goroutines, which end with the repairer.
@@ -67,6 +72,35 @@ func (c *Scrubber) restoreLost() {
 				return
 			}
 			delay = min(2*delay, MaxRestoreDelay)
+		}
+	}
+}
+
+// Suspect is MessageStore.Suspect.
+func (c *Scrubber) Suspect(p codec.PhyOffset) {
+	select {
+	case c.suspects <- int64(p):
+	default: // a slave that cannot go on says so again
+	}
+}
+
+// checkSuspects checks from the start of the file, because the offset need not be a record boundary of this log.
+func (c *Scrubber) checkSuspects() {
+	r := c.repairs
+	for {
+		select {
+		case <-r.ctx.Done():
+			return
+		case p := <-c.suspects:
+			log := commitlog.NewReader(r.o, record.CheckLengths)
+			file := base.Range{From: log.Files.FileStart(p), To: min(log.Files.FileEnd(p), int64(r.dispatched()))}
+			sound := p >= file.To || r.cl.Files.Find(p) == nil || log.Intact(p)
+			if log.Files.Close(); sound {
+				continue
+			}
+			if err := r.checkAll(file); err != nil && r.ctx.Err() == nil && !errors.Is(err, base.ErrStoreChanged) {
+				r.o.Log.Error("the record at which a slave stands could not be checked or repaired", "phyOffset", p, "err", err)
+			}
 		}
 	}
 }

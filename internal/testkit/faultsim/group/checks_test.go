@@ -95,7 +95,7 @@ func (r *rig) compareConfirmedLogs() {
 			continue // its log is whole only after recovery
 		}
 		for at, record := range recordsOf(m, 0, confirmedOffset(m)) {
-			if known, ok := r.confirmed[at]; r.damaged[at] {
+			if known, ok := r.confirmed[at]; r.damaged.contains(at) {
 				continue
 			} else if !ok {
 				r.confirmed[at] = record

@@ -12,7 +12,7 @@ import (
 	"skylark/codec"
 )
 
-// damageRecord spoils the magic code of a record on a stopped broker.
+// damageRecord spoils the magic code of a record.
 func (m *machine) damageRecord(at int64) {
 	m.rig.note("damage the record at %d on %v", at, m)
 	sure(0, m.disk.Corrupt(logFile(at-at%logFileSize), at%logFileSize+4, 4, func(b []byte) { clear(b) }))
@@ -165,6 +165,35 @@ func TestReplicaThatRecoveredADamagedRecordLeadsOnlyWithItsCopy(t *testing.T) {
 	}
 }
 
+// The master has not noticed the damage, so the new disk gets bytes that are no record, or that name no queue.
+func TestNewDiskGetsPastDamageInTheMastersLog(t *testing.T) {
+	t.Parallel()
+	for field, position := range map[string]int64{"far size": 1, "size": 3, "magic code": 5, "offset": 35, "body length": 87} {
+		for _, bit := range []byte{2, 16, 128} {
+			t.Run(fmt.Sprint(field, "/", bit), func(t *testing.T) {
+				singleRun(t, majority+syncFlush+"scrubBytesPerSecond=0\n", func(r *rig, master *machine) {
+					r.awaitSync()
+					r.must(master, r.newMessage(plain, topic, 0).request())
+					_, at := stored(r.must(master, r.newMessage(plain, topic, 0).request()))
+					r.awaitService()
+					r.awaitService()
+					r.awaitSync()
+					sure(0, master.disk.Corrupt(logFile(0), int64(at)+position, 1, func(b []byte) { b[0] ^= bit }))
+					copier := r.others(master)[0]
+					copier.wipe()
+					copier.start()
+					r.awaitComplete(copier)
+					r.makeMaster(copier)
+					r.must(copier, r.newMessage(plain, topic, 0).request())
+					if got := r.readQueue(copier, consumers, slot{topic: topic}); len(got) != 3 {
+						r.fatalf("message lost: the queue has %d of 3", len(got))
+					}
+				})
+			})
+		}
+	}
+}
+
 // The record is at the end of the log, where no checkpoint says that it was confirmed.
 func TestDamagedStateRecordLosesNoChange(t *testing.T) {
 	t.Parallel()
@@ -189,41 +218,6 @@ func TestDamagedStateRecordLosesNoChange(t *testing.T) {
 				r.expectEqualReplicas(r.awaitSync())
 			})
 		})
-	}
-}
-
-// damageLog spoils a confirmed record on one or two brokers, while one that has it stays away for longer than any timeout.
-func (w *world) damageLog() {
-	w.pass(w.someTime())
-	w.awaitSync()
-	away := pick(w.rnd, w.brokers...)
-	others := w.others(away)
-	away.kill()
-	records := recordsOf(away, max(w.agedTo, others[0].logFiles()[0], others[1].logFiles()[0]),
-		min(confirmedOffset(away), confirmedOffset(others[0]), confirmedOffset(others[1])))
-	places := slices.DeleteFunc(slices.Sorted(maps.Keys(records)), func(at int64) bool {
-		return string(sure(codec.ParseRecord(records[at], false)).Topic) == codec.StateTopic // two such replicas elect nobody
-	})
-	if len(places) == 0 {
-		return
-	}
-	at := places[max(len(places)-1-w.rnd.IntN(20), 0)]
-	w.damaged[at] = true
-	defer delete(w.damaged, at)
-	for _, m := range others[:1+w.rnd.IntN(2)] {
-		m.kill()
-		m.damageRecord(at)
-		m.start()
-	}
-	w.pass(pick(w.rnd, time.Second, 40*time.Second))
-	away.start()
-	if !within(3*time.Minute, func() bool {
-		return !slices.ContainsFunc(others, func(m *machine) bool {
-			now, ok := recordsOf(m, at-at%logFileSize, at-at%logFileSize+logFileSize)[at]
-			return m.logFiles()[0] <= at && (!ok || !bytes.Equal(now, records[at]))
-		})
-	}) {
-		w.fatalf("message lost: %s is not restored", describe(records[at]))
 	}
 }
 

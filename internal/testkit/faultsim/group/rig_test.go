@@ -86,8 +86,8 @@ type rig struct {
 	leaders map[string]string
 	// confirmed are the records that any broker has confirmed, by their offsets.
 	confirmed map[int64][]byte
-	// damaged are the offsets at which the logs may differ for now.
-	damaged map[int64]bool
+	// damaged is where the logs may differ for now.
+	damaged span
 
 	began   time.Time
 	traceMu sync.Mutex
@@ -125,7 +125,6 @@ func runSeed(t *testing.T, seed uint64, controllers int, settings string, f func
 func (r *rig) startGroup(controllers int) {
 	r.masters, r.leaders, r.tier = map[int32]string{}, map[string]string{}, vfs.NewMem()
 	r.confirmed = map[int64][]byte{}
-	r.damaged = map[int64]bool{}
 	for i := range byte(3) {
 		r.brokers = append(r.brokers, r.newMachine(fmt.Sprint("b", i+1), 11+i, brokerPort))
 	}
