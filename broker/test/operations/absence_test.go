@@ -257,6 +257,7 @@ func TestNewGroupStartsAtTheEndBesideAClusterWithOtherTopics(t *testing.T) {
 		f.b.CreateTopic("T", 1, 6)
 		f.b.MustSend("T", 0, "", "old")
 		f.later()
+		Elapse(time.Minute) // or the absence of that restart may still be open, beside a broker of the same cluster
 		absences["beside another cluster"](f, func() {})
 		Elapse(time.Second)
 		f.b.SendN("T", 0, 3)

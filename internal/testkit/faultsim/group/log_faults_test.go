@@ -23,8 +23,8 @@ func (s span) bytesAt(m *machine) []byte {
 	return data[s.from%logFileSize:][:s.to-s.from]
 }
 
-// damageLog spoils a confirmed part of the log on one or two brokers. The third, which has it, stays away meanwhile, sometimes
-// for longer than any timeout.
+// damageLog spoils a confirmed part of the log on one or two brokers. The third, which has it, stays away meanwhile,
+// sometimes for longer than any timeout.
 func (w *world) damageLog() {
 	w.pass(w.someTime())
 	w.awaitSync()
