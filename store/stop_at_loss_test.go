@@ -3,6 +3,7 @@ package store
 import (
 	"context"
 	"fmt"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -13,6 +14,7 @@ import (
 	"skylark/codec"
 	"skylark/internal/vfs"
 	"skylark/store/internal/base"
+	"skylark/store/internal/record"
 	"skylark/store/internal/recovery"
 )
 
@@ -175,4 +177,86 @@ func TestSilentReplicaHoldsUpNeitherReadsNorOtherRepairs(t *testing.T) {
 		require.Empty(t, s.QueueEntries("T", 0, 1, 1))
 		require.Zero(t, time.Since(began))
 	})
+}
+
+// bury writes tombstones that know no queue, as recovery does when the entries are gone too.
+func bury(t *testing.T, fs *vfs.MemFS, in base.Range) {
+	require.NoError(t, record.Lost{Range: in}.Tombstones(1, false, func(p int64, tombstone []byte) error {
+		corruptLog(t, fs, base.Range{From: p, To: p + int64(len(tombstone))}, func(b []byte) { copy(b, tombstone) })
+		return nil
+	}))
+}
+
+func TestReplicaSuppliesItsPartOfATombstoneForSeveralRecords(t *testing.T) {
+	for _, lost := range []int{4, 8, 12} {
+		synctest.Test(t, func(t *testing.T) {
+			sp := newSpecimen(t, 40, nil)
+			bury(t, sp.stopped, extent(sp.messages[lost]))
+			q, r := &quorum{logs: []string{sp.log(t)}}, reader{}
+			q.up.Store(true)
+			bury(t, sp.killed, base.Range{From: extent(sp.messages[4]).From, To: extent(sp.messages[12]).To})
+			s := q.start(t, sp.killed)
+			r.readFor(s, specimenQueues[0], recovery.ReplicaTimeout)
+			require.Equal(t, reader{at: 10, count: 9}, r, "the replica lacks message %d", lost)
+			elapse(recovery.MaxRestoreDelay)
+			require.False(t, s.AwaitsQueueEnds())
+		})
+	}
+}
+
+// Nobody reads on a slave, so nothing else asks for the records one by one.
+func TestRecoveredDamageIsSettledRecordByRecord(t *testing.T) {
+	for _, lost := range []int{4, 5, 6} {
+		synctest.Test(t, func(t *testing.T) {
+			sp := newSpecimen(t, 40, nil)
+			q := &quorum{logs: []string{sp.log(t, extent(sp.messages[lost]))}}
+			q.up.Store(true)
+			damage := base.Range{From: extent(sp.messages[4]).From, To: extent(sp.messages[6]).To}
+			corruptLog(t, sp.killed, damage, zeroOut)
+			s := q.start(t, sp.killed)
+			elapse(recovery.MaxRestoreDelay)
+			require.False(t, s.AwaitsQueueEnds(), "the replica lacks message %d", lost)
+			require.Equal(t, fmt.Sprint(damage.Len()-extent(sp.messages[lost]).Len()), s.RuntimeInfo()["restoredLogBytes"])
+		})
+	}
+}
+
+func TestRestoredRecordDoesNotEndTheWaitForItsNeighbour(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		sp := newSpecimen(t, 40, nil)
+		first, second := extent(sp.messages[4]), extent(sp.messages[5])
+		q, r := &quorum{logs: []string{sp.log(t, second)}, silent: true}, reader{}
+		q.up.Store(true)
+		corruptLog(t, sp.killed, base.Range{From: first.From, To: second.To}, zeroOut)
+		s := q.start(t, sp.killed)
+		r.readFor(s, specimenQueues[0], 2*recovery.MaxRestoreDelay)
+		require.Equal(t, reader{at: 10, count: 10}, r)
+		require.True(t, s.AwaitsQueueEnds())
+	})
+}
+
+// A slave copies the master's bytes unchecked, and may not come across the damage for hours.
+func TestDamageThatAReplicaHasNotNoticedIsNoCopy(t *testing.T) {
+	const physicalOffsetAt = 35
+	large := func(o *Options) { o.MappedFileSizeCommitLog, o.MaxMessageSize = 4<<20, 2<<20 }
+	for _, c := range []struct{ bodyBytes, flipAt int64 }{{10, 90}, {10, physicalOffsetAt}, {3 << 19, 90}, {3 << 19, 5 << 18}} {
+		synctest.Test(t, func(t *testing.T) {
+			fs, q, r := vfs.NewMem(), new(quorum), reader{}
+			s := q.start(t, fs, large)
+			for _, body := range []string{strings.Repeat("x", int(c.bodyBytes)), "next"} {
+				m := testMessage("T", 0, body)
+				m.Properties = []byte("TAGS\x01t\x02")
+				require.Equal(t, PutOK, s.Put(m).Status)
+			}
+			awaitDispatch(t, s)
+			log := []byte(logBytes(s))
+			closeStore(t, s)
+			flipBit(log[c.flipAt:])
+			require.NoError(t, fs.Corrupt(logFile(0), c.flipAt, 1, flipBit))
+			q.logs = []string{string(log), string(log)}
+			q.up.Store(true)
+			r.readFor(q.start(t, fs, large), specimenQueues[0], recovery.ReplicaTimeout)
+			require.Equal(t, reader{at: 2, count: 1}, r, "%+v", c)
+		})
+	}
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"math"
 	"slices"
 	"time"
 
@@ -62,7 +63,13 @@ func (r *Repairer) noteFailure(source ReplicaSource, w wantedRange, err error) {
 	if errors.Is(err, context.DeadlineExceeded) {
 		timedOutAt = r.o.Clock.Now()
 	}
-	hopeless := w.hopeless || r.stopsAtLoss() && timedOutAt.IsZero() && r.isHopeless(source, w.Range)
+	var some, hopeless bool
+	if !w.hopeless && r.stopsAtLoss() && timedOutAt.IsZero() {
+		some, hopeless = r.poll(source, w.Range)
+	}
+	if some && !w.tombstone { // ask for its records one by one
+		err = errors.Join(err, r.awaitIn(w.Range))
+	}
 	r.update(w.Range, func(w *wantedRange) { w.timedOutAt, w.hopeless = timedOutAt, w.hopeless || hopeless })
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -102,9 +109,9 @@ func (r *Repairer) restoreRange(source ReplicaSource, w wantedRange) error {
 	}
 	for skip := range maxFetchReplicas {
 		copied := r.replicaLog(source, skip, in.To)
-		if intact := holdsMessages(copied, in); copied.Err != nil {
+		if better := r.improves(copied, w); copied.Err != nil {
 			return copied.Err
-		} else if !intact {
+		} else if !better {
 			continue
 		}
 		for p := in.From; p < in.To; p += maxFetchBytes {
@@ -123,26 +130,31 @@ func (r *Repairer) restoreRange(source ReplicaSource, w wantedRange) error {
 
 // restored ends the wait for a range that has its bytes again. Its entries come first, or consumers would skip blank ones.
 func (r *Repairer) restored(in base.Range) error {
-	if err := r.extendQueues(in); err != nil {
+	left, err := r.extendQueues(in)
+	if err != nil {
 		return err
 	}
-	err := base.ErrStoreChanged
+	err = base.ErrStoreChanged
 	for errors.Is(err, base.ErrStoreChanged) && r.isWanted(in) {
 		err = r.checkAll(base.Range{From: in.From, To: min(in.To, int64(r.dispatched()))})
 	}
 	if !r.isWanted(in) {
 		return nil // restored or cut meanwhile
 	}
-	r.restoredBytes.Add(in.Len())
-	r.Forget(in)
+	size := in.Len()
+	for _, l := range left {
+		size -= l.Len()
+	}
+	r.restoredBytes.Add(size)
+	r.narrow(in, left)
 	r.o.Log.Warn("damaged part of the commit log restored from a replica", "file", newLogWriter(r.o).Path(in.From),
-		"phyOffset", in.From, "sizeBytes", in.Len())
+		"phyOffset", in.From, "sizeBytes", size)
 	return err
 }
 
 // extendQueues adds restored records to the queues that end before them. A tombstone names no light queues, and may not even
-// name the record's own.
-func (r *Repairer) extendQueues(in base.Range) (err error) {
+// name the record's own. It returns the tombstones that are left.
+func (r *Repairer) extendQueues(in base.Range) (left []record.Lost, err error) {
 	a := auditOf(r.cl, r.queues)
 	a.withoutEntries = true
 	a.visit = func(_ *codec.Record, d *record.Dispatch) bool {
@@ -155,7 +167,7 @@ func (r *Repairer) extendQueues(in base.Range) (err error) {
 		return err == nil && r.ctx.Err() == nil
 	}
 	walkErr := a.walk(in.From, in.To)
-	return cmp.Or(err, walkErr, r.ctx.Err())
+	return a.lost, cmp.Or(err, walkErr, r.ctx.Err())
 }
 
 // replicaLog reads the log of the replica behind the first skip ones, up to end.
@@ -181,32 +193,80 @@ func (r *Repairer) replicaLog(source ReplicaSource, skip int, end int64) *commit
 	return log
 }
 
-// holdsMessages tells whether intact records that mark no loss fill a range exactly.
-func holdsMessages(log *commitlog.Reader, in base.Range) bool {
+// countRecords counts the messages and tombstones in a range, up to one tombstone more than maxLosses. whole tells that
+// intact records fill the range exactly.
+func countRecords(log *commitlog.Reader, in base.Range, maxLosses int) (messages, losses int, whole bool) {
 	p := in.From
-	for p < in.To {
+	for p < in.To && losses <= maxLosses {
 		rec, err := log.Record(p)
-		if err != nil || record.IsLoss(&rec) {
-			return false
+		switch {
+		case err != nil:
+			return messages, losses, false
+		case record.IsLoss(&rec):
+			losses++
+		case !rec.IsBlank():
+			messages++
 		}
 		p += int64(rec.TotalSize)
 	}
-	return p == in.To
+	return messages, losses, p == in.To
 }
 
-// isHopeless asks whether all other replicas lack the first record of a range. Damaged bytes prove that only if the whole
-// record was fetched.
-func (r *Repairer) isHopeless(source ReplicaSource, in base.Range) bool {
-	ctx, cancel := context.WithTimeout(r.ctx, fetchTimeout)
-	defer cancel()
-	err := source(ctx, codec.PhyOffset(in.From), int(min(in.Len(), maxFetchBytes)), func(offer []byte) (mayBeIntact bool) {
-		if in.Len() == r.cl.Files.FileSize {
-			return true // that replica mends its own file
-		} else if len(offer) >= record.MinBytes && record.BeginsTombstone(offer) {
-			return false
+// improves tells whether a copy should replace a range. A tombstone that knows no queue may stand for several records, so a
+// copy that has only some of them is better too.
+func (r *Repairer) improves(copied *commitlog.Reader, w wantedRange) bool {
+	maxLosses := 0
+	if w.tombstone && !w.hopeless {
+		maxLosses = math.MaxInt
+	}
+	messages, losses, whole := countRecords(copied, w.Range, maxLosses)
+	if !whole || losses == 0 {
+		return whole
+	} else if messages == 0 || losses > maxLosses {
+		return false
+	}
+	own := commitlog.NewReader(r.o, record.CheckLengths)
+	defer own.Files.Close()
+	messages, _, whole = countRecords(own, w.Range, math.MaxInt)
+	return whole && messages == 0 // or another repair was quicker
+}
+
+// hasMessage tells whether an intact message begins anywhere in a range, also behind damage.
+func hasMessage(log *commitlog.Reader, in base.Range) bool {
+	for p := in.From; p+record.MinBytes <= in.To && log.Err == nil; p++ {
+		if record.PhyOffset(log.Peek(p, record.MinBytes)) != p {
+			continue
 		}
-		_, err := record.Parse(offer, record.FullCheck(r.o))
-		return err == nil || in.Len() > maxFetchBytes
-	})
-	return errors.Is(err, base.ErrNoCopy) || errors.Is(err, base.ErrNoReplica)
+		if rec, err := log.Record(p); err == nil && !rec.IsBlank() && !record.IsLoss(&rec) {
+			return true
+		} else if err == nil {
+			p += int64(rec.TotalSize) - 1
+		}
+	}
+	return false
+}
+
+// poll asks whether any replica has a message of a range, or whether all are known to have none. That takes several
+// requests, and they name the same copies only while all replicas answer.
+func (r *Repairer) poll(source ReplicaSource, in base.Range) (some, none bool) {
+	offers, sure := -1, true
+	everyone := func(ctx context.Context, from codec.PhyOffset, n int, accept func([]byte) bool) error {
+		count, taken := 0, false
+		err := source(ctx, from, n, func(offer []byte) bool {
+			count, taken = count+1, taken || accept(offer)
+			return false
+		})
+		sure = sure && (errors.Is(err, base.ErrNoCopy) || errors.Is(err, base.ErrNoReplica)) && (offers < 0 || offers == count)
+		offers = count
+		return err
+	}
+	if r.cl.Files.Find(in.From) == nil {
+		return false, probe(r.replicaLog(everyone, 0, in.To), in) != nil && sure // a replica mends its own file
+	}
+	for skip := 0; sure && skip < max(offers, 1); skip++ {
+		if hasMessage(r.replicaLog(everyone, skip, in.To), in) {
+			return true, false
+		}
+	}
+	return false, sure
 }

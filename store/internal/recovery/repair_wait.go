@@ -9,6 +9,7 @@ import (
 	"skylark/internal/clock"
 	"skylark/store/internal/base"
 	"skylark/store/internal/queue"
+	"skylark/store/internal/record"
 )
 
 // Readers wait at a lost record while a replica may still supply it. With StopAtLoss they wait until every replica has said
@@ -59,11 +60,13 @@ func (r *Repairer) AwaitReplica(a *Audit) {
 }
 
 // remember is want for a tombstone.
-func (r *Repairer) remember(in base.Range) wantedRange {
+func (r *Repairer) remember(in base.Range) wantedRange { return r.want(r.tombstoneAt(in, false)) }
+
+func (r *Repairer) tombstoneAt(in base.Range, dispatched bool) wantedRange {
 	if size := r.cl.Files.FileSize; size-in.To%size == codec.BlankRecordBytes {
 		in.To += codec.BlankRecordBytes // the original blank may have been longer
 	}
-	return r.want(wantedRange{Range: in, tombstone: true})
+	return wantedRange{Range: in, tombstone: true, dispatched: dispatched}
 }
 
 // want returns the range that stands for w from now on. A tombstone is asked for by itself, also within wider damage,
@@ -71,9 +74,14 @@ func (r *Repairer) remember(in base.Range) wantedRange {
 func (r *Repairer) want(w wantedRange) wantedRange {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for _, known := range r.wanted {
-		if known.Range == w.Range || known.contains(w.Range) && !w.tombstone {
-			return known
+	return r.wantLocked(w)
+}
+
+func (r *Repairer) wantLocked(w wantedRange) wantedRange {
+	for i := range r.wanted {
+		if known := &r.wanted[i]; known.Range == w.Range || known.contains(w.Range) && !w.tombstone {
+			known.dispatched = known.dispatched || w.dispatched
+			return *known
 		}
 	}
 	if len(r.wanted) == maxWanted {
@@ -107,6 +115,32 @@ func (r *Repairer) Forget(in base.Range) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.wanted = slices.DeleteFunc(r.wanted, func(w wantedRange) bool { return w.Overlaps(in) })
+}
+
+// narrow stops asking for a restored range, except for the tombstones left in it. The rest of wider damage stays wanted.
+func (r *Repairer) narrow(in base.Range, left []record.Lost) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	var rest []wantedRange
+	dispatched := false
+	r.wanted = slices.DeleteFunc(r.wanted, func(w wantedRange) bool {
+		if !w.Overlaps(in) {
+			return false
+		}
+		dispatched = dispatched || w.dispatched
+		for _, w.Range = range []base.Range{{From: w.From, To: in.From}, {From: in.To, To: w.To}} {
+			if w.Len() >= record.MinBytes {
+				rest = append(rest, w)
+			}
+		}
+		return true
+	})
+	for _, l := range left {
+		rest = append(rest, r.tombstoneAt(l.Range, dispatched))
+	}
+	for _, w := range rest {
+		r.wantLocked(w)
+	}
 }
 
 // wake tells that a range is wanted from the replicas.
@@ -170,19 +204,26 @@ func (r *Repairer) NoteUnconfirmed() error {
 	if !r.stopsAtLoss() {
 		return nil
 	}
-	a, from := auditOf(r.cl, r.queues), int64(r.dispatched())
+	from := int64(r.dispatched())
+	err := r.awaitIn(base.Range{From: from, To: r.cl.RecordBoundary()})
+	r.NoteReplay(from)
+	return err
+}
+
+// awaitIn is AwaitReplica for a part of the log.
+func (r *Repairer) awaitIn(in base.Range) error {
+	a := auditOf(r.cl, r.queues)
 	a.withoutEntries = true
-	if err := a.walk(from, r.cl.RecordBoundary()); err != nil {
+	if err := a.walk(in.From, in.To); err != nil {
 		return err
 	}
 	r.AwaitReplica(a)
-	r.NoteReplay(from)
 	return nil
 }
 
 // NoteDispatch is NoteReplay for a tombstone or damage that a slave has copied. It does not wait.
 func (r *Repairer) NoteDispatch(in base.Range) {
-	r.update(r.remember(in).Range, func(w *wantedRange) { w.dispatched = true })
+	r.want(r.tombstoneAt(in, true))
 }
 
 // AwaitsQueueEnds is MessageStore.AwaitsQueueEnds.
