@@ -26,6 +26,7 @@
 //	queueDeletions                       ours: topics deleted since a large queueCheckpoint was written
 //	consumequeue_deleted/                ours: queues on their way out
 //	logCheckpoint                        ours: how far log and queues are durable (checkpoint.LogMark)
+//	queueEnds.lost                       ours: lost records that may be the last of a queue (package recovery)
 //	compacted/, tiered.used              ours: compacted and tiered messages (package archive)
 //	tiered.inventory, compacted.lost     ours: the segments that reads must not pass over (package archive)
 //	archiveInventory                     ours: the local archive of a replica when it was last complete (package archive)

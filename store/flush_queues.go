@@ -26,6 +26,7 @@ type flushConsumeQueueService struct {
 	checkpoint *checkpoint.Store
 	reput      *reputMessageService
 	fail       func(error)
+	saveLosses func() error
 	dirty      base.Signal
 	mu         sync.Mutex // held for a flush
 	broken     atomic.Pointer[error]
@@ -123,7 +124,7 @@ func (s *flushConsumeQueueService) thorough() error { return s.thoroughUnless(ni
 func (s *flushConsumeQueueService) thoroughUnless(stop <-chan struct{}) error {
 	cuts := s.reput.cl.Cuts()
 	at, where := s.reput.dispatched.Load(), s.reput.where()
-	if err := errors.Join(s.table.FlushAll(at), s.index.Flush()); err != nil {
+	if err := errors.Join(s.table.FlushAll(at), s.index.Flush(), s.saveLosses()); err != nil {
 		return err
 	}
 	select {

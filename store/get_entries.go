@@ -29,6 +29,16 @@ func (s *MessageStore) QueueEntries(topic string, queueID int32, from QueueOffse
 	}
 }
 
+// AwaitedEntry returns the entry of a damaged message at which reads wait for a replica's copy, and which QueueEntries
+// therefore leaves out. It asks no replica, but may wait for the disk.
+func (s *MessageStore) AwaitedEntry(topic string, queueID int32, q QueueOffset) (QueueEntry, bool) {
+	cq, e, ok := s.messageEntry(topic, queueID, q)
+	if !ok || !s.repairs.WaitsAt(cq.Info().QueueKey, e) {
+		return QueueEntry{}, false
+	}
+	return QueueEntry{PhyOffset: PhyOffset(e.PhyOffset), Size: e.Size, TagsCode: e.TagsCode}, true
+}
+
 // listEntries lists entries up to the first suspect one. Each message of a batch has the batch's entry.
 func (g *getter) listEntries(q int64, count int) (entries []QueueEntry, fault error) {
 	defer g.finish()

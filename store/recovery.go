@@ -46,6 +46,9 @@ func (s *MessageStore) recover(in *recovery.Inspection) (err error) {
 		return err
 	}
 	s.repairs.NoteReplay(min(s.repairs.ReplayedFrom, int64(s.reput.where())))
+	if err := s.repairs.LoadQueueEnds(); err != nil {
+		return err
+	}
 	s.reads.setUp(s.o, s.cl.MaxOffset())
 	s.readAhead.Share.Bytes, s.readAhead.Share.Millis = coldPercent*s.reads.memoryPercent, s.o.Clock.Millis
 	s.log.Info("store recovered", "clean", in.Clean, "scannedFrom", in.From, "end", end, "shownTo", s.reput.where(),

@@ -309,6 +309,9 @@ func (s *MessageStore) Suspect(p PhyOffset) { s.scrub.Suspect(p) }
 // that does not know of it. As a master, the store would give its queue offset to another message.
 func (s *MessageStore) AwaitsQueueEnds() bool { return s.repairs.AwaitsQueueEnds() }
 
+// GiveUpQueueEnds ends AwaitsQueueEnds for the records that are lost now. They are still asked for.
+func (s *MessageStore) GiveUpQueueEnds() { s.repairs.GiveUpQueueEnds() }
+
 // SetRepairSource has damaged parts of the log fetched from replicas.
 func (s *MessageStore) SetRepairSource(source RepairSource) {
 	s.repairs.SetSource(recovery.ReplicaSource(source))

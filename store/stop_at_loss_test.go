@@ -260,3 +260,40 @@ func TestDamageThatAReplicaHasNotNoticedIsNoCopy(t *testing.T) {
 		})
 	}
 }
+
+func TestRestartDoesNotEndTheWaitForTheEndOfAQueue(t *testing.T) {
+	for _, killed := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			sp := newSpecimen(t, 40, nil)
+			q, fs := &quorum{logs: []string{sp.log(t)}}, sp.killed
+			corruptLog(t, fs, extent(sp.messages[4]), zeroOut)
+			for range 3 {
+				s := q.start(t, fs)
+				require.True(t, s.AwaitsQueueEnds())
+				if elapse(2 * s.o.Live().FlushConsumeQueueThoroughPeriod); killed {
+					fs = fs.CloneAll()
+				}
+				closeStore(t, s)
+			}
+			q.up.Store(true)
+			s := q.start(t, fs)
+			elapse(recovery.MaxRestoreDelay)
+			require.False(t, s.AwaitsQueueEnds())
+			if q.up.Store(false); killed {
+				fs = fs.CloneAll()
+			}
+			closeStore(t, s)
+			require.False(t, q.start(t, fs).AwaitsQueueEnds())
+		})
+	}
+}
+
+func TestDamagedListOfQueueEndsAwaitsEveryTombstone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		sp, q := newSpecimen(t, 40, nil), new(quorum)
+		corruptLog(t, sp.killed, extent(sp.messages[4]), zeroOut)
+		closeStore(t, q.start(t, sp.killed))
+		require.NoError(t, sp.killed.Corrupt("/store/queueEnds.lost", 3, 1, flipBit))
+		require.True(t, q.start(t, sp.killed).AwaitsQueueEnds())
+	})
+}

@@ -79,6 +79,7 @@ func (svc *Service) round(ctx context.Context) error {
 		}
 		clear(svc.peers)
 		svc.tablesCount.Store(true)
+		svc.o.Store.GiveUpQueueEnds()
 		return errors.Join(svc.fill.ForgetVanished(), svc.giveUpTier(), svc.AcceptGap(), svc.setCompared(nil))
 	}
 	if (svc.provisional() || svc.unmerged.Load() != nil) && svc.o.Group.AcceptsLoss(ctx) {

@@ -13,8 +13,12 @@ import (
 // Ready returns why the broker neither takes messages as a master nor follows one as a slave, or nil.
 func (node *Node) Ready() error {
 	if st := node.Replicas(); node.controlled != nil && st.Stage != replicas.StageRunning {
-		return fmt.Errorf("the controllers at %s have given the broker no role yet (stage %v)",
+		err := fmt.Errorf("the controllers at %s have given the broker no role yet (stage %v)",
 			node.o.Config.Broker().ControllerAddr, st.Stage)
+		if node.o.Store.AwaitsQueueEnds() { // which may be why
+			return errors.Join(err, node.Lacks())
+		}
+		return err
 	}
 	if err := node.Lacks(); err != nil && !node.o.Self.Acting.Load() {
 		return err

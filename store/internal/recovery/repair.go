@@ -41,6 +41,8 @@ type Repairer struct {
 	reportedAt int64
 	// ReplayedFrom is the lowest offset that recovery has walked for the queues.
 	ReplayedFrom int64
+	// savedEnds is the content of the file endsName.
+	savedEnds []base.Range
 
 	mu       sync.Mutex
 	source   ReplicaSource

@@ -75,7 +75,7 @@ func (r *Repairer) repairAround(cq queue.Queue, i int64) error {
 	}
 	k := cq.Info().QueueKey
 	met, state := queue.Examine(r.cl, cq, i, record.CheckLengths)
-	if state == queue.EntryGone && !r.mustSearch(k, met.Ref) && r.AwaitsEntry(k, met.Ref) {
+	if state == queue.EntryGone && r.WaitsAt(k, met.Ref) {
 		// The loss is known. A check would find nothing new, and reads the whole log for a queue without intact entries.
 		if r.restore(placeOf(met.Ref), r.restoreForRead); r.AwaitsEntry(k, met.Ref) {
 			return errAwaitsReplica

@@ -190,12 +190,21 @@ func (r *Repairer) AwaitsEntry(k base.QueueKey, e queue.Ref) bool {
 	return r.awaited(placeOf(e))
 }
 
+// WaitsAt is AwaitsEntry without the blank entries that no read has looked into yet.
+func (r *Repairer) WaitsAt(k base.QueueKey, e queue.Ref) bool {
+	return !r.mustSearch(k, e) && r.AwaitsEntry(k, e)
+}
+
 // NoteReplay says that the queues have got, or will get, their entries from an offset on from the log as it is now.
 func (r *Repairer) NoteReplay(from int64) {
+	r.noteDispatched(base.Range{From: from, To: math.MaxInt64})
+}
+
+func (r *Repairer) noteDispatched(in base.Range) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for i := range r.wanted {
-		r.wanted[i].dispatched = r.wanted[i].dispatched || r.wanted[i].To > from
+		r.wanted[i].dispatched = r.wanted[i].dispatched || r.wanted[i].Overlaps(in)
 	}
 }
 
@@ -224,16 +233,6 @@ func (r *Repairer) awaitIn(in base.Range) error {
 // NoteDispatch is NoteReplay for a tombstone or damage that a slave has copied. It does not wait.
 func (r *Repairer) NoteDispatch(in base.Range) {
 	r.want(r.tombstoneAt(in, true))
-}
-
-// AwaitsQueueEnds is MessageStore.AwaitsQueueEnds.
-func (r *Repairer) AwaitsQueueEnds() bool {
-	stops, start := r.stopsAtLoss(), int64(r.cl.MinOffset())
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return stops && slices.ContainsFunc(r.wanted, func(w wantedRange) bool {
-		return w.dispatched && !w.hopeless && w.To > start
-	})
 }
 
 // mustSearch tells that the log around a blank entry has yet to be searched for tombstones.
