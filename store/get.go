@@ -159,7 +159,7 @@ func (s *MessageStore) getFrom(cq queue.Queue, req *GetRequest, res *GetResult) 
 			g.cold()
 			return false
 		}
-		if res.Status = GetNoMatchedMessage; tries == maxRepairs || !s.repairs.RepairEntry(cq, g.index, true) {
+		if res.Status = GetNoMatchedMessage; tries == maxRepairs || !s.repairs.RepairEntry(cq, g.index, !req.NoPause) {
 			return g.expired
 		}
 	}

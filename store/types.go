@@ -136,6 +136,9 @@ type GetRequest struct {
 	// AllowCold lets the call wait for the disk. Without it (on an event loop) a range that is not resident gives
 	// GetCold and nothing is touched.
 	AllowCold bool
+	// NoPause answers at once at a message that waits for a replica's copy. Otherwise the read pauses there, since a pull
+	// consumer repeats it at once.
+	NoPause bool
 	// IncludeHidden reads as if there were no horizon. What it finds is not for consumers.
 	IncludeHidden bool
 

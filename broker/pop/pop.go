@@ -326,7 +326,7 @@ func (s *Service) read(resp *Response, set *Settings, q *queue, at codec.QueueOf
 
 func (s *Service) getRequest(resp *Response, q *queue, at codec.QueueOffset, n int) *store.GetRequest {
 	get := &store.GetRequest{Topic: q.topic, QueueID: q.queueID, Offset: at, MaxMsgs: n,
-		MaxBytes: max(codec.MaxRecordsBytes-len(resp.Body), 1), Filter: resp.req.Filter, AllowCold: true}
+		MaxBytes: max(codec.MaxRecordsBytes-len(resp.Body), 1), Filter: resp.req.Filter, AllowCold: true, NoPause: true}
 	if s.o.RetryFilter != nil && codec.IsRetryTopic(q.topic) {
 		get.Filter = s.o.RetryFilter(q.topic, q.group, get.Filter)
 	}
@@ -337,7 +337,7 @@ func (s *Service) getRequest(resp *Response, q *queue, at codec.QueueOffset, n i
 func (s *Service) getOne(k queueKey, at codec.QueueOffset, filter store.MessageFilter) *store.GetResult {
 	res := new(store.GetResult)
 	s.o.Store.Get(&store.GetRequest{Topic: k.topic, QueueID: k.queueID, Offset: at, MaxMsgs: 1, Filter: filter,
-		AllowCold: true}, res)
+		AllowCold: true, NoPause: true}, res)
 	return res
 }
 
@@ -382,7 +382,7 @@ func (s *Service) initial(q *queue, req *Request, set *Settings) codec.QueueOffs
 	}
 	end := s.o.Store.MaxOffset(q.topic, q.queueID)
 	joined := s.o.Offsets.Joined(q.group, q.topic, s.o.Store.MaxPhyOffset())
-	if logStart, _ := s.logBounds(); queuestart.IsNew(s.o.Store.QueueEntries(q.topic, q.queueID, lo, 1), joined, logStart) {
+	if logStart, _ := s.logBounds(); queuestart.IsNew(s.o.Store, q.topic, q.queueID, lo, joined, logStart) {
 		return lo
 	}
 	if set.InitByMemory && lo <= 0 && s.o.Store.CheckInMemory(q.topic, q.queueID, 0) {

@@ -192,5 +192,5 @@ func (svc *Service) newQueue(groupName, topicName string, queueID int32) (first 
 		return 0, true
 	}
 	first = svc.o.Store.MinOffset(topicName, queueID)
-	return first, queuestart.IsNew(svc.o.Store.QueueEntries(topicName, queueID, first, 1), joined, svc.o.Store.MinPhyOffset())
+	return first, queuestart.IsNew(svc.o.Store, topicName, queueID, first, joined, svc.o.Store.MinPhyOffset())
 }

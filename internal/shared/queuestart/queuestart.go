@@ -8,9 +8,24 @@ import (
 	"skylark/store"
 )
 
-// IsNew reports whether a queue's first message may have come after a group joined its topic, at a log offset. first has
-// the message's entry. An archived one has none, and is only known to lie before logStart.
-func IsNew(first []store.QueueEntry, joined, logStart codec.PhyOffset) bool {
+// Entries is a store. If it also has the method AwaitedEntry, IsNew can place a damaged message.
+type Entries interface {
+	QueueEntries(topic string, id int32, from codec.QueueOffset, count int) []store.QueueEntry
+}
+
+type awaitedEntries interface {
+	AwaitedEntry(topic string, id int32, at codec.QueueOffset) (store.QueueEntry, bool)
+}
+
+// IsNew reports whether a queue's first message, which has the offset at, may have come after a group joined its topic, at
+// a log offset. An archived message has no entry, and is only known to lie before logStart.
+func IsNew(st Entries, topic string, id int32, at codec.QueueOffset, joined, logStart codec.PhyOffset) bool {
+	first := st.QueueEntries(topic, id, at, 1)
+	if st, ok := st.(awaitedEntries); ok && len(first) == 0 {
+		if e, ok := st.AwaitedEntry(topic, id, at); ok {
+			first = append(first, e)
+		}
+	}
 	if len(first) > 0 && first[0].PhyOffset >= logStart {
 		return first[0].PhyOffset >= joined
 	}

@@ -40,7 +40,7 @@ func (r *Repairer) restore(in base.Range, fetch func(ReplicaSource, wantedRange)
 	r.mu.Unlock()
 	timedOut := false
 	for _, w := range wanted {
-		unheeded := w.hopeless || w.tombstone && !w.dispatched && w.timedOutAt.IsZero()
+		unheeded := w.hopeless || w.tombstone && !w.dispatched && !w.timedOut
 		if source == nil || !w.Overlaps(in) || timedOut && unheeded {
 			continue
 		}
@@ -59,18 +59,17 @@ func (r *Repairer) restore(in base.Range, fetch func(ReplicaSource, wantedRange)
 
 func (r *Repairer) noteFailure(source ReplicaSource, w wantedRange, err error) {
 	r.o.Log.Debug("no replica has repaired the commit log", "phyOffset", w.From, "err", err)
-	var timedOutAt time.Time
-	if errors.Is(err, context.DeadlineExceeded) {
-		timedOutAt = r.o.Clock.Now()
-	}
+	timedOut := errors.Is(err, context.DeadlineExceeded)
 	var some, hopeless bool
-	if !w.hopeless && r.stopsAtLoss() && timedOutAt.IsZero() {
+	if !w.hopeless && r.stopsAtLoss() && !timedOut {
 		some, hopeless = r.poll(source, w.Range)
 	}
 	if some && !w.tombstone { // ask for its records one by one
 		err = errors.Join(err, r.awaitIn(w.Range))
 	}
-	r.update(w.Range, func(w *wantedRange) { w.timedOutAt, w.hopeless = timedOutAt, w.hopeless || hopeless })
+	r.update(w.Range, func(w *wantedRange) {
+		w.failedAt, w.timedOut, w.hopeless = r.o.Clock.Now(), timedOut, w.hopeless || hopeless
+	})
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.failure = err; errors.Is(err, base.ErrNoReplica) {
@@ -81,13 +80,12 @@ func (r *Repairer) noteFailure(source ReplicaSource, w wantedRange, err error) {
 }
 
 // restoreForRead is restoreRange for a reader, who may hold a lock that the rest of the broker needs. It leaves whole files,
-// and ranges for which a replica was silent, to the scrubber.
+// and ranges for which a replica was silent, to the scrubber. Frequent reads do not ask more often.
 func (r *Repairer) restoreForRead(source ReplicaSource, w wantedRange) error {
-	switch {
-	case !w.timedOutAt.IsZero():
-		if r.o.Clock.Now().Sub(w.timedOutAt).Abs() < firstRestoreDelay {
-			return errAwaitsReplica
-		}
+	switch age := r.o.Clock.Now().Sub(w.failedAt).Abs(); {
+	case age < repairPause && r.stopsAtLoss(), age < firstRestoreDelay && w.timedOut:
+		return errAwaitsReplica
+	case w.timedOut:
 	case w.Len() < r.cl.Files.FileSize:
 		return r.restoreRange(source, w)
 	default:

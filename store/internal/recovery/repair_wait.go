@@ -34,8 +34,9 @@ type wantedRange struct {
 	hopeless bool
 	// dispatched means that the queues got their entries while the range was lost, so they may end too early.
 	dispatched bool
-	// timedOutAt is when the last attempt to get it failed, if a replica was silent then.
-	timedOutAt time.Time
+	// failedAt is when the last attempt to get it failed. timedOut means that a replica was silent then.
+	failedAt time.Time
+	timedOut bool
 	// copies counts how often it began to arrive as a whole file. noRoom means that a full disk has been reported for it.
 	copies int
 	noRoom bool
