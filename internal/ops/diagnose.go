@@ -17,6 +17,7 @@ type Cause string
 // The causes, the most fundamental first.
 const (
 	Disabled             Cause = "disabled"
+	DamagedRecord        Cause = "damaged-record"
 	NoConsumer           Cause = "no-consumer"
 	MissingTopic         Cause = "missing-topic"
 	FormerBrokerDown     Cause = "former-broker-down"
@@ -43,6 +44,8 @@ const (
 var explanations = map[Cause]struct{ summary, advice string }{
 	Disabled:   {"Consumption is switched off", "Enable the group."},
 	NoConsumer: {"No consumer is connected", "Start a consumer, or delete the group if it is no longer needed."},
+	DamagedRecord: {"A queue waits for a replica's copy of a damaged message",
+		"Start all replicas of that broker. If one is lost for good, give the message up with skipLostArchives=true."},
 	MissingTopic: {"The group subscribes to a topic that no broker has",
 		"Check the topic's name in the consumers, or create the topic."},
 	FormerBrokerDown: {"A queue of a static topic has moved, and its former broker is down",
@@ -279,6 +282,7 @@ func compare(before, after *Group, storm bool) (m movement) {
 			q.Committed = *q.firstUnacked
 			m.held = append(m.held, q)
 		case out >= was.Lag, q.firstHeld >= was.End:
+		case q.damaged: // see addDamaged
 		case q.awaitsCommit:
 			m.uncommitted = append(m.uncommitted, q)
 		case out == 0 && q.unreadable:
@@ -311,11 +315,11 @@ func diagnose(before, after *Group, window time.Duration, retries int64) *Diagno
 	m := compare(before, after, storm)
 	rate := func(n int64) float64 { return float64(n) / window.Seconds() }
 	d := &Diagnosis{Group: after.Name, Lag: after.Lag, Members: len(after.Members), InRate: rate(m.in), OutRate: rate(m.out)}
-	switch {
-	case after.Config.Enabled != nil && !*after.Config.Enabled:
+	if after.Config.Enabled != nil && !*after.Config.Enabled {
 		d.add(Disabled, nil, "")
 		return d
-	case d.Members == 0 && m.out == 0:
+	}
+	if d.addDamaged(after); d.Members == 0 && m.out == 0 {
 		d.add(NoConsumer, nil, "")
 		d.addPassedOver(after)
 		d.addHidden(after)
@@ -378,6 +382,13 @@ func (d *Diagnosis) addBroadcasts(retries int64) {
 	}
 	f := d.add(Broadcasts, nil, "{0} retries are left from clustering consumers", retries)
 	f.Advice = "Broadcasting members get no retries. After 10 minutes without a clustering member, these become dead letters."
+}
+
+func (d *Diagnosis) addDamaged(g *Group) {
+	if queues := slices.DeleteFunc(slices.Clone(g.Queues), func(q Progress) bool { return !q.damaged }); len(queues) > 0 {
+		q := queues[0]
+		d.add(DamagedRecord, queues, "offset {0} of queue {1} of {2} on {3}", q.delivered, q.Queue, q.Topic, q.Broker)
+	}
 }
 
 func (d *Diagnosis) addUnreadable(queues []Progress) {

@@ -177,8 +177,9 @@ type Progress struct {
 	// ByKey is nil unless the queue is consumed in order by key.
 	ByKey *insight.KeyOrder `json:"byKey,omitempty" table:"-"`
 
-	// These four are those of insight.Queue.
+	// These five are those of insight.Queue.
 	unreadable   bool
+	damaged      bool
 	awaitsCommit bool
 	delivered    codec.QueueOffset
 	firstUnacked *codec.QueueOffset
@@ -200,7 +201,7 @@ func progressOf(broker string, q insight.Queue, knowsOwners bool) Progress {
 		Popped: q.Popped, PassedOver: q.PassedOver, ByKey: q.ByKey, stalled: time.Duration(q.StalledMillis) * time.Millisecond}
 	p.unreadable, p.delivered, p.firstUnacked, p.busy = q.Unreadable, q.Delivered, q.FirstUnacked, p.InFlight > 0
 	p.awaited = knowsOwners && p.Ordered && p.busy && (q.FirstUnacked == nil || *q.FirstUnacked == q.Committed)
-	p.awaitsCommit = q.AwaitsCommit
+	p.awaitsCommit, p.damaged = q.AwaitsCommit, q.Damaged
 	return p
 }
 

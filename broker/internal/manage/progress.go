@@ -254,6 +254,7 @@ func (svc *Service) InspectGroup(h *insight.GroupHeader) (*insight.Group, error)
 		parent, _, isLite := codec.SplitLiteQueue(q.Topic)
 		q.Unreadable = !svc.readable(q.Topic) || isLite && !svc.readable(parent) ||
 			!q.Popped && svc.o.Groups.Forbidden(h.Group, q.Topic)
+		_, q.Damaged = svc.o.Store.AwaitedEntry(q.Topic, q.ID, q.Delivered)
 		if q.Compacted > 0 && h.From > 0 {
 			q.CompactedLater = svc.o.Store.CompactedAway(q.Topic, q.ID, h.From)
 		}

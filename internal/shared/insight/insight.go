@@ -117,6 +117,9 @@ type Queue struct {
 	CompactedLater int64 `json:"compactedLater,omitempty"`
 	// Unreadable means that a permission keeps the group from the queue. It is only in the response to SKYLARK_INSPECT_GROUP.
 	Unreadable bool `json:"unreadable,omitempty"`
+	// Damaged means that the message at Delivered waits for a replica's copy. It is only in the response to
+	// SKYLARK_INSPECT_GROUP.
+	Damaged bool `json:"damaged,omitempty"`
 	// Owner is the client id of the member that holds the queue's lock, or else pulled it last.
 	Owner   string `json:"owner,omitempty"`
 	Ordered bool   `json:"ordered,omitempty"`

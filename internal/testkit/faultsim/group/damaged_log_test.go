@@ -6,10 +6,12 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"skylark/codec"
+	"skylark/internal/ops"
 )
 
 // damageRecord spoils the magic code of a record.
@@ -246,4 +248,139 @@ func TestOperatorGivesUpADamagedRecordWhoseLastCopyIsAway(t *testing.T) {
 			d.fatalf("stalled: the consumer lacks %v", d.owed)
 		}
 	})
+}
+
+// withUnknownQueueEnd starts two brokers that find the same damaged record while they recover.
+func withUnknownQueueEnd(t *testing.T, f func(r *rig)) {
+	singleRun(t, majority+syncFlush+guarded+keyValueQueues, func(r *rig, master *machine) {
+		r.awaitSync()
+		_, at := stored(r.must(master, r.newMessage(plain, topic, 0).request()))
+		r.awaitSync()
+		r.cutPower(r.brokers...)
+		elapse(time.Minute) // the controllers give the master up
+		for _, m := range r.brokers[:2] {
+			m.damageRecord(int64(at))
+			m.start()
+		}
+		elapse(time.Minute)
+		f(r)
+	})
+}
+
+func TestReplicaSaysThatItAwaitsADamagedRecord(t *testing.T) {
+	t.Parallel()
+	withUnknownQueueEnd(t, func(r *rig) {
+		for _, m := range r.brokers[:2] {
+			if err := m.process.ready(); err == nil || !strings.Contains(err.Error(), "lacks damaged records") {
+				r.fatalf("%v does not say what it lacks: %v", m, err)
+			}
+		}
+	})
+}
+
+func TestOperatorGivesUpAnUnknownQueueEnd(t *testing.T) {
+	t.Parallel()
+	for name, giveUp := range map[string]func(r *rig){
+		"enableElectUncleanMaster": (*rig).allowUncleanElection,
+		"skipLostArchives for a while": func(r *rig) {
+			for _, value := range []string{"true", "false"} {
+				for _, m := range r.brokers[:2] {
+					req := skipLostRequest()
+					req.Body = []byte("skipLostArchives=" + value)
+					r.must(m, req)
+				}
+				elapse(time.Minute)
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withUnknownQueueEnd(t, func(r *rig) {
+				giveUp(r)
+				master := r.awaitService()
+				r.must(master, r.newMessage(plain, topic, 0).request())
+				r.awaitComplete(master)
+			})
+		})
+	}
+}
+
+func TestDiagnosisNamesTheDamagedRecord(t *testing.T) {
+	t.Parallel()
+	withDamagedLog(t, topic, 2, func(d *damagedLog) {
+		causes := func() (list []ops.Cause) {
+			d.consume()
+			master, c := d.awaitService(), ops.NewClient(d.observerMachine.newProcess(), time.Minute)
+			defer c.Close()
+			d.must(master, commit(consumers, d.from))
+			s := ops.NewSession(ops.Target{Client: c, Direct: master.addr(), User: d.credentials()})
+			args := ops.DiagnoseArgs{GroupArgs: ops.GroupArgs{Group: consumers}, Window: "5s"}
+			for _, f := range sure(s.DiagnoseGroup(d.t.Context(), &args)).Findings {
+				list = append(list, f.Cause)
+			}
+			return list
+		}
+		d.brokers[0].start()
+		d.brokers[1].start()
+		if got := causes(); !slices.Contains(got, "damaged-record") {
+			d.fatalf("the diagnosis of the wait is %v", got)
+		}
+		d.brokers[2].start()
+		if got := causes(); slices.Contains(got, "damaged-record") {
+			d.fatalf("the diagnosis after the repair is %v", got)
+		}
+	})
+}
+
+func TestGroupBeginsANewQueueAtItsDamagedFirstMessage(t *testing.T) {
+	t.Parallel()
+	singleRun(t, majority+syncFlush+"initPopOffsetByCheckMsgInMem=false\n", func(r *rig, master *machine) {
+		pop := func(group string, queueID int32) int {
+			p := popper{group: group, topic: "grown", invisible: time.Hour}
+			return len(r.deliveries(r.observer.callAt(master, p.pop(32, func(h *codec.PopMessageRequestHeader) {
+				h.QueueID, h.InitMode = queueID, 1 // from the end
+			}))))
+		}
+		r.must(master, putTopic("grown", 2))
+		r.must(master, putGroup("early", 16))
+		r.must(master, putGroup("late", 16))
+		pop("early", 0)
+		_, at := stored(r.must(master, r.newMessage(plain, "grown", 1).request()))
+		r.must(master, r.newMessage(plain, "grown", 1).request())
+		away := r.damageWithOneAway(master, int64(at))
+		if early, late := pop("early", 1), pop("late", 1); early != 0 || late != 1 {
+			r.fatalf("message skipped: the groups that joined before and after it get %d and %d", early, late)
+		}
+		away.start()
+		if elapse(time.Minute); pop("early", 1) != 2 {
+			r.fatalf("message lost: the group does not get the whole queue")
+		}
+	})
+}
+
+// A pop visits every queue of its topic, and holds a queue's lock while it reads.
+func TestDamagedRecordDoesNotSlowThePopsOfOtherQueues(t *testing.T) {
+	t.Parallel()
+	singleRun(t, majority+syncFlush, func(r *rig, master *machine) {
+		r.must(master, putTopic(waitingPops.topic, 2))
+		r.must(master, putGroup(waitingPops.group, 16))
+		_, at := stored(r.must(master, r.newMessage(plain, waitingPops.topic, 0).request()))
+		r.damageWithOneAway(master, int64(at))
+		for range 10 {
+			r.must(master, r.newMessage(plain, waitingPops.topic, 1).request())
+			began := time.Now()
+			if got := r.deliveries(r.must(master, waitingPops.pop(32))); len(got) != 1 || time.Since(began) > 50*time.Millisecond {
+				r.fatalf("stalled: a pop gets %d messages in %v", len(got), time.Since(began))
+			}
+		}
+	})
+}
+
+// damageWithOneAway stops a slave, which it returns, and spoils a record on the two brokers that still run.
+func (r *rig) damageWithOneAway(master *machine, at int64) *machine {
+	r.awaitSync()
+	slaves := slices.DeleteFunc(slices.Clone(r.brokers), func(m *machine) bool { return m == master })
+	slaves[0].stop()
+	master.damageRecord(at)
+	slaves[1].damageRecord(at)
+	return slaves[0]
 }

@@ -412,6 +412,10 @@ export default {
     '启动一个同名的空 Broker，再按主题现有的队列数运行 mqadmin updateStaticTopic -fr true。',
   'queue {0} of {1} has older messages on {2}': '{1} 的队列 {0} 在 {2} 上有更早的消息',
   'queue {0} of {1} may have unfinished messages on {2}': '{1} 的队列 {0} 在 {2} 上可能还有未消费完的消息',
+  "A queue waits for a replica's copy of a damaged message": '队列正在等待其他副本提供一条已损坏消息的拷贝',
+  'Start all replicas of that broker. If one is lost for good, give the message up with skipLostArchives=true.':
+    '请启动该 Broker 的所有副本。如果某个副本已永久丢失，请设置 skipLostArchives=true 放弃这条消息。',
+  'offset {0} of queue {1} of {2} on {3}': '{3} 上 {2} 的队列 {1} 的位点 {0}',
   'One message stays unacknowledged': '一条消息一直未被确认',
   'offset {0} of queue {1} of {2} on {3} is not acknowledged': '{3} 上 {2} 的队列 {1} 的位点 {0} 尚未确认',
   'Later messages are finished. Its handler is still running, or has failed and waits for the retry.':
