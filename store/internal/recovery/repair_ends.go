@@ -16,7 +16,7 @@ import (
 // alone does not tell them from those that were lost after their dispatch.
 const endsName = "queueEnds.lost"
 
-// unknownEnds returns those ranges. Without StopAtLoss they are given up for good, since the store may then reuse the offsets.
+// unknownEnds returns those ranges. Without StopAtLoss they are given up for good, since their offsets may be reused.
 func (r *Repairer) unknownEnds() (list []base.Range) {
 	if !r.stopsAtLoss() {
 		r.GiveUpQueueEnds()

@@ -31,8 +31,8 @@ func (r *Repairer) SetSource(source ReplicaSource) {
 	r.source = source
 }
 
-// restore asks the replicas for the wanted ranges that overlap in. It returns whether any is still wanted. After a timeout it
-// leaves out the tombstones for which nobody waits, since they may be many.
+// restore asks the replicas for the wanted ranges that overlap in. It returns whether any is still wanted. After a timeout
+// it leaves out the tombstones for which nobody waits, since they may be many.
 func (r *Repairer) restore(in base.Range, fetch func(ReplicaSource, wantedRange) error) (left bool) {
 	r.Forget(base.Range{From: 0, To: int64(r.cl.MinOffset())})
 	r.mu.Lock()
