@@ -255,8 +255,11 @@ func withUnknownQueueEnd(t *testing.T, f func(r *rig)) {
 	singleRun(t, majority+syncFlush+guarded+keyValueQueues, func(r *rig, master *machine) {
 		r.awaitSync()
 		_, at := stored(r.must(master, r.newMessage(plain, topic, 0).request()))
-		r.awaitSync()
-		r.cutPower(r.brokers...)
+		r.must(master, r.newMessage(plain, topic, 0).request()) // or the damage would pass for a torn tail
+		elapse(100 * time.Millisecond)
+		for _, m := range r.brokers {
+			m.kill()
+		}
 		elapse(time.Minute) // the controllers give the master up
 		for _, m := range r.brokers[:2] {
 			m.damageRecord(int64(at))
