@@ -10,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"syscall"
+	"time"
 
 	"skylark/codec"
 	"skylark/store/internal/base"
@@ -50,7 +51,10 @@ type Repairer struct {
 	searched map[blankRun]bool
 	copying  bool // a missing file arrives, so no consumer's time runs out
 	restarts *restarts
-	failure  error // of the last attempt to get a copy
+	askedAt  time.Time // see askFor
+	failure  error     // of the last attempt to get a copy
+
+	settled atomic.Pointer[chan struct{}] // see settle
 
 	damagedRecords, restoredBytes, rebuiltEntries atomic.Int64
 }
@@ -59,6 +63,7 @@ func NewRepairer(o *base.Settings, cl *commitlog.Log, queues queue.Store, flags 
 	dispatched func() codec.PhyOffset) *Repairer {
 	r := &Repairer{o: o, cl: cl, queues: queues, flags: flags, dispatched: dispatched,
 		wakeup: make(chan struct{}, 1), turn: make(chan struct{}, 1), ReplayedFrom: math.MaxInt64}
+	r.settled.Store(new(make(chan struct{})))
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	return r
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"skylark/codec"
+	"skylark/internal/chans"
 	"skylark/internal/clock"
 	"skylark/store/internal/base"
 	"skylark/store/internal/queue"
@@ -20,7 +21,8 @@ const (
 )
 
 // RepairEntry is called by a read that cannot get past the i-th entry of a queue. It returns true if the read should
-// try again now. It waits for the disk, and for replicas. eager says that the reader repeats a failed read at once.
+// try again now. It waits for the disk. If eager, which says that the reader repeats a failed read at once, it also waits a
+// moment for the replicas.
 func (r *Repairer) RepairEntry(cq queue.Queue, i int64, eager bool) bool {
 	timeout := make(chan struct{})
 	defer r.o.Clock.AfterFunc(repairTimeout, func() { close(timeout) }).Stop()
@@ -31,6 +33,7 @@ func (r *Repairer) RepairEntry(cq queue.Queue, i int64, eager bool) bool {
 	case <-r.ctx.Done():
 		return false
 	}
+	settled := *r.settled.Load()
 	err := r.repairAround(cq, i)
 	if errors.Is(err, errAwaitsReplica) {
 		r.reportWait(cq, i)
@@ -41,9 +44,9 @@ func (r *Repairer) RepairEntry(cq queue.Queue, i int64, eager bool) bool {
 	}
 	r.o.Log.Debug("a read waits for a repair", "topic", cq.Info().Topic, "queueId", cq.Info().QueueID, "entry", i, "err", err)
 	if eager || !errors.Is(err, errAwaitsReplica) {
-		r.sleep(repairPause)
+		clock.Sleep(r.o.Clock, repairPause, settled, r.ctx.Done())
 	}
-	return false
+	return chans.Closed(settled)
 }
 
 // reportWait tells the operator, once a minute, of a wait that no timeout ends.
@@ -77,10 +80,8 @@ func (r *Repairer) repairAround(cq queue.Queue, i int64) error {
 	met, state := queue.Examine(r.cl, cq, i, record.CheckLengths)
 	if state == queue.EntryGone && r.WaitsAt(k, met.Ref) {
 		// The loss is known. A check would find nothing new, and reads the whole log for a queue without intact entries.
-		if r.restore(placeOf(met.Ref), r.restoreForRead); r.AwaitsEntry(k, met.Ref) {
-			return errAwaitsReplica
-		}
-		return nil
+		r.askFor(placeOf(met.Ref))
+		return errAwaitsReplica
 	}
 	entries, log := r.surroundings(cq, i)
 	checkErr := r.checkAll(log)
@@ -88,7 +89,7 @@ func (r *Repairer) repairAround(cq queue.Queue, i int64) error {
 		r.noteSearch(k, met.Ref)
 	}
 	if k.Topic != codec.StateTopic && r.awaited(log) || errors.Is(checkErr, syscall.EIO) {
-		if left := r.restore(log, r.restoreForRead); left && r.awaited(log) {
+		if r.askFor(log); r.awaited(log) {
 			return errAwaitsReplica
 		}
 	}

@@ -31,25 +31,25 @@ func (r *Repairer) SetSource(source ReplicaSource) {
 	r.source = source
 }
 
-// restore asks the replicas for the wanted ranges that overlap in. It returns whether any is still wanted. After a timeout
-// it leaves out the tombstones for which nobody waits, since they may be many.
-func (r *Repairer) restore(in base.Range, fetch func(ReplicaSource, wantedRange) error) (left bool) {
+// restore asks the replicas for the wanted ranges. It returns whether any is still wanted. After a timeout it leaves out the
+// tombstones for which nobody waits, since they may be many.
+func (r *Repairer) restore() (left bool) {
 	r.Forget(base.Range{From: 0, To: int64(r.cl.MinOffset())})
 	r.mu.Lock()
 	source, wanted := r.source, slices.Clone(r.wanted)
 	r.mu.Unlock()
 	timedOut := false
 	for _, w := range wanted {
-		unheeded := w.hopeless || w.tombstone && !w.dispatched && !w.timedOut
-		if source == nil || !w.Overlaps(in) || timedOut && unheeded {
+		if unheeded := w.hopeless || w.tombstone && !w.dispatched && !w.read; source == nil || timedOut && unheeded {
 			continue
 		}
-		err := fetch(source, w)
-		if left = left || err != nil; err == nil || errors.Is(err, errAwaitsReplica) {
+		err := r.restoreRange(source, w)
+		if err == nil {
+			r.settle()
 			continue
 		}
 		r.noteFailure(source, w, err)
-		timedOut = timedOut || errors.Is(err, context.DeadlineExceeded)
+		left, timedOut = true, timedOut || errors.Is(err, context.DeadlineExceeded)
 		if errors.Is(err, base.ErrNoReplica) && !r.stopsAtLoss() || r.ctx.Err() != nil {
 			break
 		}
@@ -59,17 +59,17 @@ func (r *Repairer) restore(in base.Range, fetch func(ReplicaSource, wantedRange)
 
 func (r *Repairer) noteFailure(source ReplicaSource, w wantedRange, err error) {
 	r.o.Log.Debug("no replica has repaired the commit log", "phyOffset", w.From, "err", err)
-	timedOut := errors.Is(err, context.DeadlineExceeded)
 	var some, hopeless bool
-	if !w.hopeless && r.stopsAtLoss() && !timedOut {
+	if !w.hopeless && r.stopsAtLoss() && !errors.Is(err, context.DeadlineExceeded) {
 		some, hopeless = r.poll(source, w.Range)
 	}
 	if some && !w.tombstone { // ask for its records one by one
 		err = errors.Join(err, r.awaitIn(w.Range))
 	}
-	r.update(w.Range, func(w *wantedRange) {
-		w.failedAt, w.timedOut, w.hopeless = r.o.Clock.Now(), timedOut, w.hopeless || hopeless
-	})
+	if hopeless || errors.Is(err, base.ErrNoReplica) {
+		defer r.settle()
+	}
+	r.update(w.Range, func(w *wantedRange) { w.hopeless = w.hopeless || hopeless })
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.failure = err; errors.Is(err, base.ErrNoReplica) {
@@ -77,24 +77,6 @@ func (r *Repairer) noteFailure(source ReplicaSource, w wantedRange, err error) {
 			r.wanted[i].until = 0
 		}
 	}
-}
-
-// restoreForRead is restoreRange for a reader, who may hold a lock that the rest of the broker needs. It leaves whole files,
-// and ranges for which a replica was silent, to the scrubber. Frequent reads do not ask more often.
-func (r *Repairer) restoreForRead(source ReplicaSource, w wantedRange) error {
-	switch age := r.o.Clock.Now().Sub(w.failedAt).Abs(); {
-	case age < repairPause && r.stopsAtLoss(), age < firstRestoreDelay && w.timedOut:
-		return errAwaitsReplica
-	case w.timedOut:
-	case w.Len() < r.cl.Files.FileSize:
-		return r.restoreRange(source, w)
-	default:
-		if err := probe(r.replicaLog(source, 0, w.To), w.Range); err != nil {
-			return err
-		}
-	}
-	r.wake()
-	return errAwaitsReplica
 }
 
 // restoreRange writes the first intact copy over a range and gives its records their entries again.

@@ -34,9 +34,8 @@ type wantedRange struct {
 	hopeless bool
 	// dispatched means that the queues got their entries while the range was lost, so they may end too early.
 	dispatched bool
-	// failedAt is when the last attempt to get it failed. timedOut means that a replica was silent then.
-	failedAt time.Time
-	timedOut bool
+	// read means that a read has stopped at it.
+	read bool
 	// copies counts how often it began to arrive as a whole file. noRoom means that a full disk has been reported for it.
 	copies int
 	noRoom bool
@@ -146,6 +145,25 @@ func (r *Repairer) narrow(in base.Range, left []record.Lost) {
 
 // wake tells that a range is wanted from the replicas.
 func (r *Repairer) wake() { base.Notify(r.wakeup) }
+
+// askFor has the replicas asked soon for what a read lacks. The read does not ask them itself, because it may hold a lock
+// that the rest of the broker needs.
+func (r *Repairer) askFor(in base.Range) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for i := range r.wanted {
+		r.wanted[i].read = r.wanted[i].read || r.wanted[i].Overlaps(in)
+	}
+	if now := r.o.Clock.Now(); now.Sub(r.askedAt).Abs() >= repairPause {
+		r.askedAt = now
+		r.wake()
+	}
+}
+
+// settle wakes the reads that wait for a range, when one has been restored or given up.
+func (r *Repairer) settle() {
+	close(*r.settled.Swap(new(make(chan struct{}))))
+}
 
 // WaitAgain gives the replicas a new ReplicaTimeout, because they had no chance to answer so far.
 func (r *Repairer) WaitAgain() {

@@ -3,7 +3,6 @@ package recovery
 import (
 	"cmp"
 	"errors"
-	"math"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -67,7 +66,7 @@ func (c *Scrubber) restoreLost() {
 			return
 		case <-r.wakeup:
 		}
-		for delay := firstRestoreDelay; r.restore(base.Range{From: 0, To: math.MaxInt64}, r.restoreRange); {
+		for delay := firstRestoreDelay; r.restore(); {
 			if !clock.Sleep(r.o.Clock, delay, r.wakeup, r.ctx.Done()) {
 				return
 			}
