@@ -95,12 +95,14 @@ func TestSwitchFollowsAMasterWithoutALog(t *testing.T) {
 			thaw := g.freeze(g.all[1])
 			require.Equal(t, store.FlushSlaveTimeout, putWait(old).Status)
 			require.Positive(t, old.MaxPhyOffset())
+			g.setDeaf(true) // or the old master may drop its slave, and so confirm the message
 			g.all[1].ha.SetMaster("")
 			thaw()
 			if dies {
 				g.restart(1)
 			}
 			m := g.elect(2)
+			g.setDeaf(false)
 			g.inSync(m, 2)
 			require.Equal(t, store.PutOK, putWait(m).Status)
 			g.same(m)
