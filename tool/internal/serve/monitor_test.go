@@ -86,7 +86,7 @@ func TestConsoleOfANameServerDeletesAllRoutes(t *testing.T) {
 		set.Override(key, value)
 	}
 	b, err := broker.New(broker.Options{Config: set, FS: vfs.NewMem(), Listen: anyPort, NewEngine: newEngine(set, log),
-		Log: log})
+		Log: log, AwaitRegistration: true})
 	require.NoError(t, err)
 	require.NoError(t, b.Start())
 	defer func() { require.NoError(t, stopNow(b.Close)) }()
