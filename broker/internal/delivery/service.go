@@ -214,6 +214,7 @@ func (svc *Service) Demote() error {
 		}
 	}
 	svc.current.Store(s)
+	svc.delaysMoved.Raise()
 	return nil
 }
 

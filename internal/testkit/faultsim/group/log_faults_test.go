@@ -62,6 +62,8 @@ func (w *world) damageLog() {
 	}) {
 		w.fatalf("message lost: %v is not restored", damaged)
 	}
+	w.stopClients()
+	elapse(time.Minute) // the queue locks of so long an episode expire one after the other
 }
 
 // drawDamage chooses a record, several of them, or a file from the middle of the log. Most are recent, and so still awaited.
