@@ -170,7 +170,7 @@ func TestOffsetThatALiteSubscriptionMovesSurvivesAFailover(t *testing.T) {
 		fromFirst := &body.OffsetOption{Type: "POLICY", Value: 1}
 		elapse(time.Second)
 		r.expectRefusal(r.others(master)[0], subscribe(fromFirst), "not the master")
-		r.must(r.others(master)[0], subscribe(nil))
+		r.expectRefusal(r.others(master)[0], subscribe(nil), "not the master") // the master would never learn of it
 
 		r.must(master, subscribe(fromFirst))
 		master = r.failOver(master)
