@@ -95,6 +95,10 @@ func (svc *Service) registerConsumer(cl conn.Client, cd *body.ConsumerData,
 		}
 	}
 	svc.noteBroadcastStart(cl, cd)
+	if members := svc.members.Get(g.Name); cd.MessageModel == body.Broadcasting && svc.o.GreetBroadcaster != nil &&
+		!svc.o.Self.IsSlave() && (members == nil || !members.Has(cl.Conn)) {
+		svc.o.GreetBroadcaster(g.Name, cl.ID)
+	}
 	if resend, err = svc.members.Register(reg, g.Config.NotifyConsumerIDsChangedEnable); err == nil {
 		svc.noteBroadcaster(&reg)
 		if len(changed) > 0 {

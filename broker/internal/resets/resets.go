@@ -69,7 +69,9 @@ type reset struct {
 	Millis int64 `json:"millis"`
 	// Heard keeps a broadcasting member from counting as a latecomer. For a clustering group, only Undoes is left to do.
 	Heard bool `json:"heard,omitempty"`
-	Old   span `json:"old,omitzero"`
+	// Late marks a latecomer that has not pulled yet.
+	Late bool `json:"late,omitempty"`
+	Old  span `json:"old,omitzero"`
 	// Lite is set if a lite pull consumer was moved. It has that one's client id, or is empty if no heartbeat had named it.
 	Lite *string `json:"lite,omitempty"`
 
@@ -222,16 +224,40 @@ func (t *Table) find(q pop.GroupQueue, c Client) (reader, *reset) {
 	return who, r
 }
 
-// enroll gives a latecomer its own entry. It may be a new consumer, so it is never moved forward. The caller holds mu.
-func (t *Table) enroll(who reader, from codec.QueueOffset) {
+// Greet is told of a broadcasting member that has just connected, and may not pull for a while.
+func (t *Table) Greet(group, clientID string) {
+	if !t.Concerns(group) {
+		return
+	}
+	for late := range t.readers() {
+		if late.Group == group && late.clientID == latecomers {
+			t.mu.Lock()
+			t.enroll(reader{late.GroupQueue, clientID})
+			t.mu.Unlock()
+		}
+	}
+}
+
+// enroll gives a latecomer its own entry. The caller holds mu.
+func (t *Table) enroll(who reader) {
 	late := reader{who.GroupQueue, latecomers}
 	r, own := t.pending[late], t.pending[who]
 	if r == nil || !t.counts(late, r) || own != nil && own.Millis == r.Millis && own.At == r.At ||
 		len(t.pending) >= maxPending {
 		return
 	}
-	t.set(who, t.renewed(r, from <= r.target()))
-	t.set(reader{GroupQueue: who.GroupQueue}, nil)
+	own = t.renewed(r, false)
+	own.Late = true
+	t.set(who, own)
+}
+
+// admit judges a latecomer by its first pull. It may be a new consumer, so it is never moved forward. The caller holds mu.
+func (t *Table) admit(who reader, from codec.QueueOffset) {
+	t.enroll(who)
+	if r := t.pending[who]; r != nil && r.Late && t.counts(who, r) {
+		t.set(who, t.renewed(r, from <= r.target()))
+		t.set(reader{GroupQueue: who.GroupQueue}, nil)
+	}
 }
 
 // Concerns reports whether a group has entries. It takes no lock, and costs one atomic load if the table is empty.
@@ -260,7 +286,7 @@ func (t *Table) Take(q pop.GroupQueue, c Client, h *codec.PullMessageHeader) (co
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if c.Broadcasts {
-		t.enroll(reader{q, c.ID}, h.QueueOffset)
+		t.admit(reader{q, c.ID}, h.QueueOffset)
 	}
 	who, r := t.find(q, c)
 	at, marked := t.offsets.TakeReset(q.Topic, q.Group, q.QueueID)

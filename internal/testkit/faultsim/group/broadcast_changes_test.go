@@ -62,6 +62,21 @@ func TestResetReachesEachBroadcasterThroughAChangeOfMaster(t *testing.T) {
 	}
 }
 
+func TestResetReachesALatecomerThatDoesNotPullForAWhile(t *testing.T) {
+	broadcastRun(t, func(a *audience, master *machine) *machine {
+		master = a.failOver(master)
+		began := time.Now()
+		a.must(master, reset(broadcastGroup, at(2)))
+		for _, b := range a.members {
+			b.master = master
+			b.beat()
+			a.locked(func() { b.queues[0].resetTo, b.queues[0].resetAt = 2, began })
+		}
+		elapse(70 * time.Second)
+		return master
+	})
+}
+
 func TestResetReachesBroadcastersAtAFormerMaster(t *testing.T) {
 	broadcastRun(t, func(a *audience, master *machine) *machine {
 		next := a.mustHandOver(master)
