@@ -95,10 +95,6 @@ func (svc *Service) registerConsumer(cl conn.Client, cd *body.ConsumerData,
 		}
 	}
 	svc.noteBroadcastStart(cl, cd)
-	if members := svc.members.Get(g.Name); cd.MessageModel == body.Broadcasting && svc.o.GreetBroadcaster != nil &&
-		!svc.o.Self.IsSlave() && (members == nil || !members.Has(cl.Conn)) {
-		svc.o.GreetBroadcaster(g.Name, cl.ID)
-	}
 	if resend, err = svc.members.Register(reg, g.Config.NotifyConsumerIDsChangedEnable); err == nil {
 		svc.noteBroadcaster(&reg)
 		if len(changed) > 0 {
@@ -121,10 +117,14 @@ func (svc *Service) isNewFilter(c reactor.Conn, group string, sub *conn.Subscrip
 	return old == nil || !old.SameFilter(sub)
 }
 
-// noteBroadcaster puts a broadcasting consumer on the roster. It may stop before it pulls, or pull from another replica.
+// noteBroadcaster puts a broadcasting consumer on the roster, and holds recent resets for it. It may stop before it pulls, or
+// pull from another replica.
 func (svc *Service) noteBroadcaster(reg *conn.Registration) {
 	if reg.Model != body.Broadcasting {
 		return
+	}
+	if svc.o.GreetBroadcaster != nil && !svc.o.Self.IsSlave() {
+		svc.o.GreetBroadcaster(reg.Group, reg.Client.ID)
 	}
 	if s := SessionOf(reg.Client.Conn); s != nil {
 		svc.o.Roster.Name(&s.Unnamed, reg.Group, reg.Client.ID, svc.o.Self.IsSlave())

@@ -50,7 +50,7 @@ type Options struct {
 	AskSubscriptions Asker
 	// DropPolls removes the long polls of a connection.
 	DropPolls func(connID uint64)
-	// GreetBroadcaster hears of a broadcasting member that is new on a master. It may be nil.
+	// GreetBroadcaster hears of the heartbeats that a master gets from broadcasting members. It may be nil.
 	GreetBroadcaster func(group, clientID string)
 	// WakePulls ends a member's long polls that wait with other filters for the topics of subs. It may be nil.
 	WakePulls func(c reactor.Conn, group string, subs []*conn.Subscription)

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net/netip"
 	"path"
 	"slices"
@@ -18,6 +19,7 @@ import (
 	"skylark/broker/pop"
 	"skylark/codec"
 	"skylark/internal/clock"
+	"skylark/internal/nested"
 	"skylark/internal/persist"
 	"skylark/internal/tablelog"
 	"skylark/internal/vfs"
@@ -117,13 +119,15 @@ type Table struct {
 	groups   sync.Map // the number of entries, by consumer group
 	mu       sync.Mutex
 	pending  map[reader]*reset
+	late     map[string]map[pop.GroupQueue]struct{} // the queues that await latecomers, by consumer group
 	version  atomic.Uint64
 	gates    *[256]Gate
 }
 
 // Open reads the resets of the last run.
 func Open(fsys vfs.FS, configDir string, offsets *offset.Manager, c clock.Clock, log *slog.Logger) *Table {
-	t := &Table{offsets: offsets, clock: c, pending: map[reader]*reset{}, gates: new([256]Gate)}
+	t := &Table{offsets: offsets, clock: c, pending: map[reader]*reset{}, gates: new([256]Gate),
+		late: map[string]map[pop.GroupQueue]struct{}{}}
 	t.file.Init(fsys, path.Join(configDir, "pendingResets.json"))
 	if err := persist.LoadEntries(&t.file, t.Apply); err != nil {
 		log.Warn("running consumers may miss the last offset resets", "error", err)
@@ -184,6 +188,11 @@ func (t *Table) set(who reader, r *reset) {
 	if t.pending[who] = r; r == nil {
 		delete(t.pending, who)
 	}
+	if who.clientID == latecomers && r == nil {
+		nested.Delete(t.late, who.Group, who.GroupQueue)
+	} else if who.clientID == latecomers {
+		nested.Inner(t.late, who.Group)[who.GroupQueue] = struct{}{}
+	}
 	stored, _ := t.groups.Load(who.Group)
 	n, _ := stored.(int)
 	if n += len(t.pending) - before; n > 0 {
@@ -224,17 +233,18 @@ func (t *Table) find(q pop.GroupQueue, c Client) (reader, *reset) {
 	return who, r
 }
 
-// Greet is told of a broadcasting member that has just connected, and may not pull for a while.
+// Greet is told of each heartbeat of a broadcasting member, which may be a latecomer that does not pull for a while.
 func (t *Table) Greet(group, clientID string) {
 	if !t.Concerns(group) {
 		return
 	}
-	for late := range t.readers() {
-		if late.Group == group && late.clientID == latecomers {
-			t.mu.Lock()
-			t.enroll(reader{late.GroupQueue, clientID})
-			t.mu.Unlock()
-		}
+	t.mu.Lock()
+	queues := slices.Collect(maps.Keys(t.late[group]))
+	t.mu.Unlock()
+	for _, q := range queues { // event loops take the lock in between
+		t.mu.Lock()
+		t.enroll(reader{q, clientID})
+		t.mu.Unlock()
 	}
 }
 

@@ -77,6 +77,28 @@ func TestResetReachesALatecomerThatDoesNotPullForAWhile(t *testing.T) {
 	})
 }
 
+func TestResetReachesALatecomerThatKnewTheNewMasterAsASlave(t *testing.T) {
+	broadcastRun(t, func(a *audience, master *machine) *machine {
+		for _, b := range a.members {
+			b.client.Drop(master.addr())
+			for _, b.master = range a.others(master) {
+				b.beat()
+			}
+		}
+		elapse(time.Second)
+		began := time.Now()
+		a.must(master, reset(broadcastGroup, at(2)))
+		master = a.failOver(master)
+		for _, b := range a.members {
+			b.master = master
+			b.beat()
+			a.locked(func() { b.queues[0].resetTo, b.queues[0].resetAt = 2, began })
+		}
+		elapse(70 * time.Second)
+		return master
+	})
+}
+
 func TestResetReachesBroadcastersAtAFormerMaster(t *testing.T) {
 	broadcastRun(t, func(a *audience, master *machine) *machine {
 		next := a.mustHandOver(master)
