@@ -22,6 +22,13 @@ func handle[A any](parse func(*rpc.Request, *A) bool, serve func(*rpc.Request, *
 	}
 }
 
+// onLoopIf leaves to a worker the requests that are not quick.
+func onLoopIf[A any](h reqtable.Handler, quick func(*rpc.Request, *A) bool) reqtable.Handler {
+	serve := h.Serve
+	h.Serve = func(r *rpc.Request, args any) bool { return (!r.OnLoop() || quick(r, args.(*A))) && serve(r, args) }
+	return h
+}
+
 // withHeader builds a handler whose arguments are the request's header.
 func withHeader[H any](serve func(*rpc.Request, *H) response) reqtable.Handler {
 	return handle(parseHeader, serve)

@@ -43,11 +43,9 @@ func RebalanceNotifier(server *rpc.Server) func(c reactor.Conn, group string) er
 
 // heartbeats serves those of producers on the event loop. A consumer's may have to write a group or a topic.
 func (p *clientProcessor) heartbeats() reqtable.Handler {
-	h := handle(parseHeartbeat, p.heartbeat)
-	serve := h.Serve
-	h.Serve = func(r *rpc.Request, args any) bool {
-		return (!r.OnLoop() || len(args.(*body.HeartbeatData).ConsumerDataSet) == 0) && serve(r, args)
-	}
+	h := onLoopIf(handle(parseHeartbeat, p.heartbeat), func(_ *rpc.Request, hb *body.HeartbeatData) bool {
+		return len(hb.ConsumerDataSet) == 0
+	})
 	h.MaxLoopBytes = 384
 	return h
 }

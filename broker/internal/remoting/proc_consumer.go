@@ -50,12 +50,9 @@ func sentOneway(r *rpc.Request) bool {
 
 // commits serves those of clients on the event loop. A slave's may have to write a group.
 func (p *consumerProcessor) commits(o *Options) reqtable.Handler {
-	h := withHeader(progress(o, p.commit))
-	serve := h.Serve
-	h.Serve = func(r *rpc.Request, args any) bool {
-		return (!r.OnLoop() || r.Cmd.Get(tablesync.ExtFromSlave) == "") && serve(r, args)
-	}
-	return h
+	return onLoopIf(withHeader(progress(o, p.commit)), func(r *rpc.Request, _ *codec.UpdateConsumerOffsetRequestHeader) bool {
+		return r.Cmd.Get(tablesync.ExtFromSlave) == ""
+	})
 }
 
 func (p *consumerProcessor) commit(r *rpc.Request, h *codec.UpdateConsumerOffsetRequestHeader) response {
