@@ -117,8 +117,8 @@ func (svc *Service) isNewFilter(c reactor.Conn, group string, sub *conn.Subscrip
 	return old == nil || !old.SameFilter(sub)
 }
 
-// noteBroadcaster puts a broadcasting consumer on the roster, and holds recent resets for it. It may stop before it pulls, or
-// pull from another replica.
+// noteBroadcaster puts a broadcasting consumer on the roster, and holds recent resets for it. It may stop before it pulls,
+// or pull from another replica.
 func (svc *Service) noteBroadcaster(reg *conn.Registration) {
 	if reg.Model != body.Broadcasting {
 		return
