@@ -318,7 +318,7 @@ func (b *Broker) buildPeers(h inside.Hooks) {
 		Config: b.o.Config, Clock: b.o.Clock, Log: b.log, Self: b.self, Tasks: b.tasks, Stats: b.stats,
 		Topics: b.topics, Groups: b.groups, Filters: b.filters, Locks: b.locks, Producers: b.producers,
 		Requesters: b.requesters, Offsets: b.offsets, Roster: b.roster, MaxOffset: b.store.MaxOffset,
-		GreetBroadcaster: b.resets.Greet,
+		Stale: b.stale, GreetBroadcaster: b.resets.Greet,
 		Notify: func(c reactor.Conn, group string) error {
 			if localproxy.IsClient(c) { // gRPC consumers do not rebalance
 				return nil

@@ -39,6 +39,7 @@ type position struct {
 	// fresh keeps owedSince at its start, since it drops what it has fetched if it loses the queue.
 	fresh     bool
 	fetchedAt int64  // ms, of its first messages
+	emptyAt   int64  // ms, when it last found the queue empty before that
 	answered  uint64 // the last query before the last answer
 	// served and forwarded are the last queries that a pull has followed. A pull may be served after all, so they are apart.
 	served, forwarded uint64
@@ -172,22 +173,32 @@ func (st *Starts) Place(group, topic string, id int32, next codec.QueueOffset, s
 	p.served, p.next, p.hasNext, p.subscribes = st.queries, next, true, p.subscribes || subscribes
 }
 
-// IdleSince returns since when, in ms, a consumer has had no offset, or 0 if it has one. Else known is false.
+// RenewalMillis is how far IdleSince stays behind the last pull that found nothing.
+const RenewalMillis = 3_600_000
+
+// IdleSince returns from when on, in ms, a consumer without an offset is owed messages, or 0 if it has an offset. known is
+// false if the connection shows neither.
 func (st *Starts) IdleSince(group, topic string, id int32) (since int64, known bool) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	p := putBounded(st, st.positions, groupQueue{group, topic, id})
 	if p.fresh {
-		return p.owedSince, p.subscribes
+		return max(p.owedSince, p.emptyAt-RenewalMillis), p.subscribes
 	}
 	return 0, p.owedSince > 0
 }
 
-// NoteNext records the offset with which any pull is answered. fetchedAt is 0 unless it gets messages.
-func (st *Starts) NoteNext(group, topic string, id int32, next codec.QueueOffset, fetchedAt int64) {
+// NoteNext records the offset and the code with which any pull is answered.
+func (st *Starts) NoteNext(group, topic string, id int32, next codec.QueueOffset, code int, now int64) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	if p := st.positions[groupQueue{group, topic, id}]; p != nil {
-		p.next, p.hasNext, p.answered, p.fetchedAt = next, true, st.queries, cmp.Or(p.fetchedAt, fetchedAt)
+		switch p.next, p.hasNext, p.answered = next, true, st.queries; {
+		case p.fetchedAt > 0:
+		case code == codec.RespSuccess:
+			p.fetchedAt = now
+		case code == codec.RespPullNotFound:
+			p.emptyAt = now
+		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"skylark/broker/conn"
+	"skylark/broker/internal/stale"
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/reactor"
@@ -44,8 +45,8 @@ type Report struct {
 	RetryLimit *int32
 	// Stored has the offset that it had stored for each queue when it first named that, or -1.
 	Stored map[int32]codec.QueueOffset
-	// HasStored says that it has an offset in some queue of the topic, on any broker.
-	HasStored bool
+	// LacksFile says that it has no offset in the topic, not even in a queue that its client id must have read before.
+	LacksFile bool
 	// Unread has the queues from which it has got no message since it took them. It is true for those that it took at
 	// its start. It may have held and read the others before.
 	Unread map[int32]bool
@@ -88,12 +89,9 @@ func (svc *Service) readReport(info *body.ConsumerRunningInfo, asked Question, s
 	} else if from == string(body.FromLastOffset) && model == string(body.Broadcasting) && len(info.SubscriptionSet) > 0 {
 		r.Subscribed = max(created, version)
 	}
+	r.LacksFile = svc.lacksFile(info, asked)
 	for mq, q := range info.MQTable {
-		here := mq.BrokerName == svc.o.Config.Broker().BrokerName ||
-			strings.HasPrefix(mq.BrokerName, codec.LogicalQueueBrokerPrefix)
-		if mq.Topic != asked.Topic || q == nil || q.Dropped {
-			continue
-		} else if r.HasStored = r.HasStored || q.CommitOffset >= 0; !here {
+		if mq.Topic != asked.Topic || q == nil || q.Dropped || !svc.isHere(mq) {
 			continue
 		}
 		if mq.QueueID == asked.QueueID && q.LastPullTimestamp > 0 {
@@ -110,6 +108,26 @@ func (svc *Service) readReport(info *body.ConsumerRunningInfo, asked Question, s
 		}
 	}
 	return r
+}
+
+func (svc *Service) isHere(mq body.MessageQueue) bool {
+	return mq.BrokerName == svc.o.Config.Broker().BrokerName ||
+		strings.HasPrefix(mq.BrokerName, codec.LogicalQueueBrokerPrefix)
+}
+
+// lacksFile finds nothing in a report that has only new queues, as while the topic's other brokers are down.
+func (svc *Service) lacksFile(info *body.ConsumerRunningInfo, asked Question) (lacks bool) {
+	id := SessionOf(asked.Conn).ClientID.Load()
+	for mq, q := range info.MQTable {
+		if mq.Topic != asked.Topic || q == nil || q.Dropped {
+			continue
+		} else if q.CommitOffset >= 0 || id == nil {
+			return false
+		}
+		lacks = lacks || !svc.isHere(mq) ||
+			svc.o.Stale.IdleSince(stale.Reader{Group: asked.Group, ClientID: *id, Topic: mq.Topic, QueueID: mq.QueueID}) == 0
+	}
+	return lacks
 }
 
 func retryLimitOf(info *body.ConsumerRunningInfo) *int32 {

@@ -12,6 +12,7 @@ import (
 	"skylark/broker/group"
 	"skylark/broker/internal/local"
 	"skylark/broker/internal/roster"
+	"skylark/broker/internal/stale"
 	"skylark/broker/internal/tasks"
 	"skylark/broker/lock"
 	"skylark/broker/offset"
@@ -37,6 +38,7 @@ type Options struct {
 	Groups     *group.Manager
 	Offsets    *offset.Manager
 	Roster     *roster.Table
+	Stale      *stale.Table
 	Filters    *consumerfilter.Manager
 	Locks      *lock.RebalanceLockManager
 	Producers  *conn.ProducerManager

@@ -344,7 +344,7 @@ func (q *Pull) answer() pullOutcome {
 		code = q.static.toLogical(code, h, &q.result.Header)
 	}
 	if q.isLite() {
-		q.noteNext()
+		q.noteNext(code)
 	}
 	switch {
 	case code == codec.RespSuccess:

@@ -129,17 +129,17 @@ func (q *Pull) placeLite() (outcome pullOutcome, done bool) {
 	return q.moveTo(place(at), store.GetNoMatchedMessage), true
 }
 
-// maxDowntimeMillis bounds what a restarted consumer gets of an idle queue, unless it shows that it has kept its offsets.
-// Another host may have inherited its client id.
-const maxDowntimeMillis = 3_600_000
+// inheritedMillis bounds what a push consumer gets of an added queue if it has its client id from another host. A lite pull
+// consumer cannot be told from that, since it stores an offset only after a message.
+const inheritedMillis = 3_600_000
 
 // idleSince returns from when on, in ms, the sender of a pull is owed a queue that has given it nothing so far, or 0.
 func (q *Pull) idleSince() int64 {
 	since := q.svc.o.Stale.IdleSince(q.reader())
-	if since == 0 || clients.Reported(q.Conn, q.group.Name, q.topic.Name).HasStored {
+	if since == 0 || q.isLite() || !clients.Reported(q.Conn, q.group.Name, q.topic.Name).LacksFile {
 		return since
 	}
-	return max(since, q.Millis-maxDowntimeMillis)
+	return max(since, q.Millis-inheritedMillis)
 }
 
 // reader has no client id before the first heartbeat.
@@ -165,7 +165,7 @@ func (q *Pull) resumeIdle(since, firstPullAt int64) (_ int64, outcome pullOutcom
 	case !q.MayWait:
 		return since, pullWouldWait, true
 	case r.ClientID != "" && !q.svc.o.Self.IsSlave():
-		table.SetIdle(r, max(since, q.Millis-maxDowntimeMillis))
+		table.SetIdle(r, since)
 	}
 	return since, outcome, false
 }
@@ -179,11 +179,8 @@ func (q *Pull) updateIdle(starts *clients.Starts) bool {
 		return true
 	}
 	r := q.reader()
-	if since > 0 { // renewed every hour, so that a full table forgets the consumers that have gone
-		since = max(since, q.Millis-maxDowntimeMillis)
-	}
-	kept := q.svc.o.Stale.IdleSince(r)
-	if r.ClientID == "" || (kept == 0) == (since == 0) && since-kept < maxDowntimeMillis {
+	kept := q.svc.o.Stale.IdleSince(r) // it is renewed so that a full table forgets the consumers that have gone
+	if r.ClientID == "" || (kept == 0) == (since == 0) && since-kept < clients.RenewalMillis {
 		return true
 	} else if q.MayWait {
 		q.svc.o.Stale.SetIdle(r, since)
@@ -198,17 +195,13 @@ func (q *Pull) mayBroadcast() bool {
 }
 
 // noteNext follows the answers to a lite pull consumer.
-func (q *Pull) noteNext() {
+func (q *Pull) noteNext(code int) {
 	if starts, h := q.starts(), &q.result.Header; starts != nil {
 		id, _ := q.position()
 		next := h.NextBeginOffset
 		if q.res.SuggestSlave && h.SuggestWhichBrokerID != codec.MasterID { // it reads on there
 			next = math.MaxInt64
 		}
-		var fetchedAt int64
-		if q.res.Status == store.GetFound {
-			fetchedAt = q.svc.o.Clock.Millis()
-		}
-		starts.NoteNext(q.group.Name, q.topic.Name, id, next, fetchedAt)
+		starts.NoteNext(q.group.Name, q.topic.Name, id, next, code, q.svc.o.Clock.Millis())
 	}
 }

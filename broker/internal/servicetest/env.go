@@ -117,7 +117,7 @@ func Open(t *testing.T, fs *vfs.MemFS, conf string) *Env {
 	e.Durable = durable.New(durable.Options{Config: e.Config, Clock: e.Clock, InFlight: e.InFlight, Store: e.Store})
 	e.Retries = retries.New(retries.Options{Store: e.Store, Groups: e.Groups, Offsets: e.Offsets})
 	e.Clients = clients.New(clients.Options{Config: e.Config, Clock: e.Clock, Log: e.Log, Self: e.Self, Tasks: e.Tasks,
-		Offsets: e.Offsets, Roster: e.Roster,
+		Offsets: e.Offsets, Roster: e.Roster, Stale: e.Stale,
 		MaxOffset: e.Store.MaxOffset, Stats: e.Stats, Topics: e.Topics, Groups: e.Groups, Filters: e.Filters, Locks: e.Locks,
 		Producers: e.Producers, Requesters: e.Requesters, Notify: notify, DropPolls: func(uint64) {}})
 	e.Delivery = delivery.New(delivery.Options{Config: e.Config, FS: e.FS, Clock: e.Clock, Log: e.Log, BaseLog: e.Log,

@@ -222,6 +222,29 @@ func TestLiteBroadcasterMissesNothingOfAnIdleQueueInADeploy(t *testing.T) {
 	f("no commit yet", func(c *liteConsumer) { c.send(); c.read(); Elapse(time.Minute); c.read() }, "first", "first")
 }
 
+func TestLiteBroadcasterMissesNothingOfAnIdleQueueInALongStop(t *testing.T) {
+	f := func(name string, listsQueues bool, afterwards func(*liteConsumer)) {
+		runLite(t, name, body.Broadcasting, func(c *liteConsumer) {
+			c.listsQueues = listsQueues
+			c.read()
+			c.send()
+			c.b.HangUpAndStop()
+			Elapse(5 * time.Hour)
+			c.next, c.created = -1, time.Now().UnixMilli()
+			c.connect(Start(c.t, c.b.Setup))
+			afterwards(c)
+		}, "first")
+	}
+	f("Java 4", false, func(*liteConsumer) {})
+	f("Java 5", true, func(*liteConsumer) {})
+	f("it stops again before its commit", false, func(c *liteConsumer) {
+		c.read()
+		c.Conn.Close()
+		c.next, c.got = -1, nil
+		c.connect(c.b)
+	})
+}
+
 // A lite pull consumer commits nothing in a queue until it has got a message from it.
 func TestGroupKeepsItsStartInAnIdleQueue(t *testing.T) {
 	runLite(t, "deploy", body.Clustering, func(c *liteConsumer) {

@@ -161,10 +161,19 @@ func TestStaticTopicGainsAQueueOnANewBroker(t *testing.T) {
 
 // restarted is a broadcasting consumer of the group "all" that has just started, and has no offset in queue 1 of T.
 type restarted struct {
-	id       string
-	kind     body.ConsumeType
-	keptFile bool // it has an offset in queue 0 of broker-a
+	id    string
+	kind  body.ConsumeType
+	older olderQueue
 }
+
+// olderQueue is what a consumer says about queue 0 of broker-a.
+type olderQueue int
+
+const (
+	keptFile olderQueue = iota
+	noOffset
+	unlisted // as when that broker is down, or the client is a lite pull consumer of Java 4
+)
 
 // read calls the next of its remedies after a pull that fails.
 func (c restarted) read(f *fleet, b *Instance, remedies ...func()) (got []string) {
@@ -175,8 +184,11 @@ func (c restarted) read(f *fleet, b *Instance, remedies ...func()) (got []string
 		MQTable: map[body.MessageQueue]*body.ProcessQueueInfo{b.Self.Queue("T", 1): {CommitOffset: -1}},
 		Properties: map[string]string{body.RunningConsumeType: string(c.kind), "messageModel": string(body.Broadcasting),
 			"consumeFromWhere": string(body.FromLastOffset), body.RunningConsumerStartTimestamp: fmt.Sprint(created)}}
-	if c.keptFile {
+	switch c.older {
+	case keptFile:
 		info.MQTable[f.a.Self.Queue("T", 0)] = &body.ProcessQueueInfo{}
+	case noOffset:
+		info.MQTable[f.a.Self.Queue("T", 0)] = &body.ProcessQueueInfo{CommitOffset: -1}
 	}
 	p.Serve = func(req *codec.Command) *codec.Command {
 		resp := codec.NewResponse(req, codec.RespSuccess, "")
@@ -221,7 +233,7 @@ func TestStoppedBroadcasterBeginsNewQueuesAtTheirFirstMessages(t *testing.T) {
 		for _, kind := range []body.ConsumeType{body.ConsumePassively, body.ConsumeActively} {
 			t.Run(fmt.Sprint(name, ", ", kind), func(t *testing.T) {
 				twoBrokers(t, "", func(f *fleet) {
-					for _, id := range []string{"c", "inherited"} {
+					for _, id := range []string{"c", "unlisted", "inherited"} {
 						p := f.broadcaster(id, kind).Peer
 						pullOne(p, "T", 0)
 						p.Close()
@@ -235,12 +247,16 @@ func TestStoppedBroadcasterBeginsNewQueuesAtTheirFirstMessages(t *testing.T) {
 					}
 					Elapse(3 * time.Minute)
 					*b = (*b).Kill()
-					require.Equal(f, []string{"old", "recent"}, restarted{"c", kind, true}.read(f, *b))
-					require.Equal(f, []string{"recent"}, restarted{"inherited", kind, false}.read(f, *b))
-					require.Empty(f, restarted{"new", kind, true}.read(f, *b))
-					if kind == body.ConsumePassively { // a lite pull consumer needs time to store its first offset
-						require.Empty(f, restarted{"c", kind, false}.read(f, *b), "it has begun the queue since")
+					all := []string{"old", "recent"}
+					require.Equal(f, all, restarted{"c", kind, keptFile}.read(f, *b))
+					require.Equal(f, all, restarted{"unlisted", kind, unlisted}.read(f, *b))
+					require.Empty(f, restarted{"new", kind, keptFile}.read(f, *b))
+					if kind == body.ConsumeActively { // it stores an offset only after a message
+						require.Equal(f, all, restarted{"inherited", kind, noOffset}.read(f, *b))
+						return
 					}
+					require.Equal(f, []string{"recent"}, restarted{"inherited", kind, noOffset}.read(f, *b))
+					require.Empty(f, restarted{"c", kind, noOffset}.read(f, *b), "it has begun the queue since")
 				})
 			})
 		}
@@ -260,7 +276,7 @@ func TestStoppedBroadcasterGetsWhatWasSentBeforeAQueueBecameReadable(t *testing.
 		f.a.CreateTopic("T", 2, 6)
 		f.a.MustSend("T", 1, "", "readable")
 		Elapse(3 * time.Minute)
-		require.Equal(f, []string{"hidden", "readable"}, restarted{"c", body.ConsumePassively, true}.read(f, f.a))
+		require.Equal(f, []string{"hidden", "readable"}, restarted{"c", body.ConsumePassively, keptFile}.read(f, f.a))
 	})
 }
 
@@ -294,7 +310,7 @@ func TestStoppedBroadcasterBeginsAQueueThatWasAddedJustBeforeAPowerCut(t *testin
 				f.a = Start(f, next)
 				f.a.MustSend("T", 1, "", "first")
 				Elapse(3 * time.Minute)
-				require.Equal(f, []string{"first"}, restarted{"c", body.ConsumePassively, true}.read(f, f.a))
+				require.Equal(f, []string{"first"}, restarted{"c", body.ConsumePassively, keptFile}.read(f, f.a))
 			})
 		})
 	}

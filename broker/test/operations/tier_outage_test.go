@@ -79,8 +79,8 @@ func TestTierOutageMakesNoBroadcasterSkipAQueue(t *testing.T) {
 				p.Close()
 				Elapse(10 * time.Second)
 				heal := f.archiveAddedQueue()
-				require.Empty(f, restarted{"new", kind, true}.read(f, f.a))
-				require.Equal(f, []string{"m0", "m1", "m2"}, restarted{"c", kind, true}.read(f, f.a, heal))
+				require.Empty(f, restarted{"new", kind, keptFile}.read(f, f.a))
+				require.Equal(f, []string{"m0", "m1", "m2"}, restarted{"c", kind, keptFile}.read(f, f.a, heal))
 			})
 		})
 	}
