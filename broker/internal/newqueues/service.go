@@ -2,10 +2,12 @@
 //
 // A broker knows only its own consumers. When a topic spreads to it, it would take a stopped one for new, and start it at
 // the end. So it asks the topic's other brokers while the topic is still new here. Later, a consumer that has just begun
-// elsewhere could not be told from an old one, and would get the whole history.
+// elsewhere could not be told from an old one, and would get the whole history. Only a broker that was down
+// is asked later, when it returns.
 package newqueues
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -137,11 +139,23 @@ func (svc *Service) round(periodic bool) {
 	}
 	var failure error
 	// Also between the ticks, because a broker that the routes lack now may be back before the next.
-	if wasAbsent := svc.absence != nil && (periodic || absentSince != 0); wasAbsent || len(due) > 0 {
+	wasAbsent := svc.absence != nil && (periodic || absentSince != 0)
+	if wasAbsent || len(due) > 0 || periodic && svc.o.Stale.UnaskedSince("") != 0 {
 		failure = svc.checkBrokers(wasAbsent)
 	}
+	failure = cmp.Or(svc.askAbout(due), failure)
+	svc.noteAsked(len(changed) > 0)
+	if failure != nil && !svc.failing && svc.o.Registrar.Context().Err() == nil {
+		svc.o.Log.Warn("the consumer groups on other brokers are not known yet; "+
+			"a group without offsets may start at the end here until they are", "error", failure)
+	}
+	svc.failing = failure != nil || svc.failing && !periodic
+}
+
+// askAbout asks about those of some topics that still lack an answer.
+func (svc *Service) askAbout(topics map[string]bool) (failure error) {
 	silent := map[string]error{}
-	for name := range due {
+	for name := range topics {
 		if svc.answered[name] {
 			continue
 		}
@@ -153,18 +167,31 @@ func (svc *Service) round(periodic bool) {
 			break
 		}
 	}
-	if failure != nil && !svc.failing && svc.o.Registrar.Context().Err() == nil {
-		svc.o.Log.Warn("the consumer groups on other brokers are not known yet; "+
-			"a group without offsets may start at the end here until they are", "error", failure)
+	return failure
+}
+
+// noteAsked remembers which brokers have missed a question, for as long as they are away.
+func (svc *Service) noteAsked(topicCame bool) {
+	done, since := svc.brokers, int64(0)
+	if slices.Contains(slices.Collect(maps.Values(svc.answered)), false) {
+		done = nil
 	}
-	svc.failing = failure != nil || svc.failing && !periodic
+	if topicCame {
+		since = svc.o.Clock.Millis() - newFor.Milliseconds() // it may have messages already
+	}
+	if !svc.o.Self.IsSlave() {
+		svc.o.Stale.NoteAsked(done, since)
+		svc.o.Stale.Save()
+	}
 }
 
 // checkBrokers reads the list of brokers once, for the new topics and for the last absence.
 func (svc *Service) checkBrokers(wasAbsent bool) error {
 	others, err := svc.o.Registrar.OtherBrokers()
 	if err == nil {
-		svc.noteReturns(slices.Collect(maps.Keys(others)))
+		svc.noteReturns(slices.DeleteFunc(slices.Collect(maps.Keys(others)), func(name string) bool {
+			return others[name].BrokerAddrs[codec.MasterID] == "" // the routes get its topics from its master
+		}))
 	}
 	if !wasAbsent {
 		return nil
@@ -178,16 +205,36 @@ func (svc *Service) checkBrokers(wasAbsent bool) error {
 
 // noteReturns has the new topics asked about again if a broker has appeared. One that was down was in no route.
 func (svc *Service) noteReturns(names []string) {
-	if slices.ContainsFunc(names, func(name string) bool { return !slices.Contains(svc.brokers, name) }) {
-		for name, done := range svc.answered {
-			if svc.isNew(name) {
-				svc.askAll(name)
-			} else if done {
-				delete(svc.answered, name)
+	back := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return slices.Contains(svc.brokers, name) })
+	if svc.brokers = names; len(back) == 0 {
+		return
+	}
+	for name, done := range svc.answered {
+		if svc.isNew(name) {
+			svc.askAll(name)
+		} else if done {
+			delete(svc.answered, name)
+		}
+	}
+	back = slices.DeleteFunc(back, func(broker string) bool { return svc.o.Stale.UnaskedSince(broker) == 0 })
+	if len(back) > 0 {
+		svc.askAboutMissed(back)
+	}
+}
+
+// askAboutMissed has some brokers asked about the older topics that came while they were away.
+func (svc *Service) askAboutMissed(brokers []string) {
+	for _, t := range svc.o.Topics.All() {
+		if _, open := svc.answered[t.Name]; open && svc.awaited[t.Name] == nil || !svc.isOrdinary(t.Name) {
+			continue
+		}
+		first := svc.firstStoreTime(t.Name)
+		for _, broker := range brokers {
+			if first >= svc.o.Stale.UnaskedSince(broker) {
+				svc.answered[t.Name], svc.awaited[t.Name] = false, append(svc.awaited[t.Name], broker)
 			}
 		}
 	}
-	svc.brokers = names
 }
 
 // askAll discards the answers about a topic.

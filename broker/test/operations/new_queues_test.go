@@ -79,6 +79,40 @@ func TestStoppedGroupBeginsANewBrokerAtItsFirstMessage(t *testing.T) {
 	}
 }
 
+func TestStoppedConsumersBeginATopicThatSpreadInALongOutage(t *testing.T) {
+	for _, known := range []bool{false, true} {
+		t.Run(fmt.Sprint("broker-b has seen broker-a=", known), func(t *testing.T) {
+			twoBrokers(t, "", func(f *fleet) {
+				f.a.Commit("g", "T", 0, 0)
+				p := f.broadcaster("c", body.ConsumePassively).Peer
+				pullOne(p, "T", 0)
+				if p.Close(); known {
+					f.b.CreateTopic("Earlier", 1, 6)
+					Elapse(15 * time.Second)
+				}
+				f.a.HangUpAndStop()
+				f.b.CreateTopic("T", 2, 6)
+				f.b.MustSend("T", 1, "", "in the outage")
+				Elapse(15 * time.Second)
+				f.b.HangUpAndStop()
+				Elapse(5 * time.Hour)
+				f.b = Start(f, f.b.Setup)
+				Elapse(2 * time.Minute)
+				f.a = Start(f, f.a.Setup)
+				Elapse(15 * time.Second)
+				require.Equal(f, map[int32]codec.QueueOffset{0: 0, 1: 0}, f.b.Offsets.Offsets("g", "T"))
+				require.Equal(f, []string{"in the outage"}, restarted{"c", body.ConsumePassively, keptFile}.read(f, f.b))
+
+				f.a.CreateGroup("late", nil)
+				f.a.Commit("late", "T", 0, 0)
+				f.later()
+				Elapse(15 * time.Second)
+				require.Empty(f, f.b.Offsets.Offsets("late", "T"), "a broker is asked once")
+			})
+		})
+	}
+}
+
 func TestTopicThatASendCreatesGetsTheGroupsOfItsOtherBrokers(t *testing.T) {
 	twoBrokers(t, "", func(f *fleet) {
 		f.a.Commit("g", "T", 0, 0)

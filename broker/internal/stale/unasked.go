@@ -1,0 +1,48 @@
+package stale
+
+import (
+	"cmp"
+	"strings"
+)
+
+// A broker asks the others for the consumers of its new topics. One that is down is in no route, so the table keeps for each
+// other broker since when it has missed such questions. The entry without a name stands for those that were never listed.
+const (
+	unaskedPrefix = broadcasters + "-unasked "
+	upToDate      = 1
+	// maxUnasked bounds these entries. A broker that loses its own is asked about more topics.
+	maxUnasked = 4096
+)
+
+// UnaskedSince returns the time in ms from which a broker has not been asked about new topics, or 0.
+func (t *Table) UnaskedSince(broker string) int64 {
+	if since := cmp.Or(t.millisOf(unaskedPrefix+broker), t.millisOf(unaskedPrefix)); since != upToDate {
+		return since
+	}
+	return 0
+}
+
+// NoteAsked records that some brokers have no question left. Unless since is 0, all others have one from that time in ms.
+func (t *Table) NoteAsked(brokers []string, since int64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	isNamed := func(name string) bool { return strings.HasPrefix(name, unaskedPrefix) && name != unaskedPrefix }
+	next := map[string]int64{unaskedPrefix: cmp.Or(t.millisOf(unaskedPrefix), since)}
+	if since != 0 {
+		for name, entry := range t.topics.All() {
+			if isNamed(name) && entry.Millis() == upToDate {
+				next[name] = since
+			}
+		}
+	}
+	for _, broker := range brokers {
+		next[unaskedPrefix+broker] = upToDate
+	}
+	for name, millis := range next {
+		if next[unaskedPrefix] != 0 && millis != t.millisOf(name) {
+			t.set(name, Deletion{Millis: millis})
+			t.changed(name)
+			t.evictOldest(maxUnasked+1, isNamed, func(string) {})
+		}
+	}
+}
