@@ -123,7 +123,7 @@ func (svc *Service) askAfterAbsence(brokers map[string]*body.BrokerData) (failur
 			continue
 		}
 		svc.awaitEveryone()
-		err := svc.awaitGroupsOf(bestAddr(d))
+		err := svc.awaitGroupsOf(bestAddr(d), a.since)
 		if a.answered[name] = settled && (err == nil || client.IsResponse(err, codec.RespNoPermission)); err != nil {
 			failure = fmt.Errorf("%s: %w", name, err)
 		}
@@ -143,7 +143,7 @@ func (svc *Service) await(since int64, list ...stale.Subscriber) {
 }
 
 // awaitGroupsOf records the groups that have offsets in a topic on another broker, and lack some here.
-func (svc *Service) awaitGroupsOf(addr string) error {
+func (svc *Service) awaitGroupsOf(addr string, since int64) error {
 	ctx, cancel := context.WithTimeout(svc.o.Registrar.Context(), interval)
 	defer cancel()
 	theirs, err := tablesync.FetchOffsets(ctx, svc.o.Registrar.Client(), addr)
@@ -159,7 +159,7 @@ func (svc *Service) awaitGroupsOf(addr string) error {
 			list = append(list, s)
 		}
 	}
-	svc.await(svc.absence.since, list...)
+	svc.await(since, list...)
 	return nil
 }
 

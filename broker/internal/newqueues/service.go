@@ -73,6 +73,7 @@ type Service struct {
 	awaited  map[string][]string // by topic: the brokers that have not, if only those are to be asked
 	brokers  []string            // the other brokers that the name servers listed last
 	absence  *absence            // the last one, for newFor after it
+	behind   []string            // the brokers that have missed a question, and have not named their groups since
 	failing  bool
 }
 
@@ -113,7 +114,7 @@ func (svc *Service) round(periodic bool) {
 	svc.changed, svc.absentSince = map[string]bool{}, 0
 	svc.mu.Unlock()
 	if svc.o.Self.IsSlave() || svc.o.Self.CheckTables() != nil || len(svc.o.Registrar.Servers()) == 0 {
-		svc.answered, svc.awaited, svc.brokers, svc.absence = nil, nil, nil, nil
+		svc.answered, svc.awaited, svc.brokers, svc.absence, svc.behind = nil, nil, nil, nil, nil
 		svc.stopAwaitingEveryone()
 		return
 	}
@@ -144,7 +145,7 @@ func (svc *Service) round(periodic bool) {
 		failure = svc.checkBrokers(wasAbsent)
 	}
 	failure = cmp.Or(svc.askAbout(due), failure)
-	svc.noteAsked(len(changed) > 0)
+	svc.noteAsked(len(changed) > 0, absentSince != 0)
 	if failure != nil && !svc.failing && svc.o.Registrar.Context().Err() == nil {
 		svc.o.Log.Warn("the consumer groups on other brokers are not known yet; "+
 			"a group without offsets may start at the end here until they are", "error", failure)
@@ -170,37 +171,22 @@ func (svc *Service) askAbout(topics map[string]bool) (failure error) {
 	return failure
 }
 
-// noteAsked remembers which brokers have missed a question, for as long as they are away.
-func (svc *Service) noteAsked(topicCame bool) {
-	done, since := svc.brokers, int64(0)
-	if slices.Contains(slices.Collect(maps.Values(svc.answered)), false) {
-		done = nil
-	}
-	if topicCame {
-		since = svc.o.Clock.Millis() - newFor.Milliseconds() // it may have messages already
-	}
-	if !svc.o.Self.IsSlave() {
-		svc.o.Stale.NoteAsked(done, since)
-		svc.o.Stale.Save()
-	}
-}
-
 // checkBrokers reads the list of brokers once, for the new topics and for the last absence.
 func (svc *Service) checkBrokers(wasAbsent bool) error {
 	others, err := svc.o.Registrar.OtherBrokers()
-	if err == nil {
-		svc.noteReturns(slices.DeleteFunc(slices.Collect(maps.Keys(others)), func(name string) bool {
-			return others[name].BrokerAddrs[codec.MasterID] == "" // the routes get its topics from its master
-		}))
-	}
-	if !wasAbsent {
-		return nil
-	}
 	if err != nil { // the next tick tries again
-		svc.awaitEveryone()
+		if wasAbsent {
+			svc.awaitEveryone()
+		}
 		return nil
 	}
-	return svc.askAfterAbsence(others)
+	svc.noteReturns(slices.DeleteFunc(slices.Collect(maps.Keys(others)), func(name string) bool {
+		return others[name].BrokerAddrs[codec.MasterID] == "" // the routes get its topics from its master
+	}))
+	if err = svc.askBehind(others); wasAbsent {
+		err = cmp.Or(svc.askAfterAbsence(others), err)
+	}
+	return err
 }
 
 // noteReturns has the new topics asked about again if a broker has appeared. One that was down was in no route.
@@ -216,25 +202,7 @@ func (svc *Service) noteReturns(names []string) {
 			delete(svc.answered, name)
 		}
 	}
-	back = slices.DeleteFunc(back, func(broker string) bool { return svc.o.Stale.UnaskedSince(broker) == 0 })
-	if len(back) > 0 {
-		svc.askAboutMissed(back)
-	}
-}
-
-// askAboutMissed has some brokers asked about the older topics that came while they were away.
-func (svc *Service) askAboutMissed(brokers []string) {
-	for _, t := range svc.o.Topics.All() {
-		if _, open := svc.answered[t.Name]; open && svc.awaited[t.Name] == nil || !svc.isOrdinary(t.Name) {
-			continue
-		}
-		first := svc.firstStoreTime(t.Name)
-		for _, broker := range brokers {
-			if first >= svc.o.Stale.UnaskedSince(broker) {
-				svc.answered[t.Name], svc.awaited[t.Name] = false, append(svc.awaited[t.Name], broker)
-			}
-		}
-	}
+	svc.reopenQuestions(back)
 }
 
 // askAll discards the answers about a topic.

@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// A broker asks the others for the consumers of its new topics. One that is down is in no route, so the table keeps for each
-// other broker since when it has missed such questions. The entry without a name stands for those that were never listed.
+// A broker asks the others for their consumers when it gets a topic, and when it returns. One that is down is in no route,
+// so the table keeps since when each has missed such questions. The entry without a name is for those never listed.
 const (
 	unaskedPrefix = broadcasters + "-unasked "
 	upToDate      = 1
@@ -14,7 +14,7 @@ const (
 	maxUnasked = 4096
 )
 
-// UnaskedSince returns the time in ms from which a broker has not been asked about new topics, or 0.
+// UnaskedSince returns the time in ms from which a broker has missed questions, or 0.
 func (t *Table) UnaskedSince(broker string) int64 {
 	if since := cmp.Or(t.millisOf(unaskedPrefix+broker), t.millisOf(unaskedPrefix)); since != upToDate {
 		return since

@@ -187,6 +187,26 @@ func TestGroupThatBeginsWhileABrokerIsAwayMissesNothingThere(t *testing.T) {
 	}
 }
 
+func TestStoppedGroupMissesNothingAfterTwoOutagesThatOverlapForHours(t *testing.T) {
+	withOldTopic(t, func(f *fleet) {
+		absences["restart"](f, func() { f.beginOnA("pulls", "pops"); f.a.HangUpAndStop() })
+		f.b.SendN("T", 0, 3)
+		Elapse(time.Minute)
+		f.b.HangUpAndStop()
+		Elapse(5 * time.Hour)
+		f.b = Start(f, f.b.Setup)
+		Elapse(time.Minute)
+		f.a = Start(f, f.a.Setup)
+		Elapse(time.Minute)
+		require.Equal(f, []string{"m0", "m1", "m2"}, beginPulling(f, "pulls", 0, true))
+		require.Equal(f, []string{"m0", "m1", "m2"}, beginPopping(f, "pops", 0))
+		f.beginOnA("late")
+		f.b = f.b.Restart()
+		Elapse(time.Minute)
+		require.Empty(f, beginPulling(f, "late", 0, true), "a later group is owed nothing from before its start")
+	})
+}
+
 // Its consumers have a route without broker-b, but no offsets on broker-a yet when broker-b returns.
 func TestGroupThatBeginsAsABrokerReturnsMissesNothingThere(t *testing.T) {
 	for name, meanwhile := range map[string]func(*fleet){
