@@ -162,15 +162,10 @@ func TestMissingLogFilesAreRestoredFromAReplica(t *testing.T) {
 				if up.Store(true); late > recovery.ReplicaTimeout {
 					elapse(2 * recovery.MaxRestoreDelay)
 				}
-				for _, k := range specimenQueues[:3] {
+				for _, k := range specimenQueues {
 					require.Equal(t, 80, countPatiently(s, k), "%s, %v, %v", state, late, k)
 				}
-				if strings.HasPrefix(state, "stopped") {
-					require.Equal(t, 80, countPatiently(s, specimenQueues[3]), state)
-				} else { // a batch queue that was rebuilt across the hole has no places for the entries
-					elapse(2 * time.Minute)
-					require.Contains(t, strings.Join(lines.with("topic=B"), ""), "skylark store repair", state)
-				}
+				require.Empty(t, lines.with("skylark store repair"), state)
 				require.True(t, want == logBytes(s), state)
 				names, err := fs.List("/store/commitlog")
 				require.NoError(t, err)

@@ -106,6 +106,9 @@ func (t *Table) putTo(topic []byte, queueID int32, q int64, d *record.Dispatch, 
 	}
 	if cq.batch != nil {
 		e := queue.EntryFor(d)
+		if err := cq.keepPlaces(&e); err != nil {
+			return cq, err
+		}
 		return cq, cq.appendBatch(&e)
 	}
 	e := queue.Ref{PhyOffset: int64(d.PhyOffset), Size: int32(d.Size), TagsCode: d.TagsCode}

@@ -8,8 +8,8 @@ import (
 )
 
 // batchRange are the queue offsets of a queue of the kind BatchCQ: [min, max) can be consumed. The MinOffset and MaxOffset
-// of its Queue, and of its mark, count entries. Offsets of which there is no message leave no trace but the next
-// base.
+// of its Queue, and of its mark, count entries. Offsets of which there is no message have blank entries (see keepPlaces),
+// or leave no trace but the next base.
 type batchRange struct {
 	min, max atomic.Int64
 	// from is where the numbering goes on when there is no entry.
@@ -122,4 +122,48 @@ func (cq *Queue) appendBatch(e *queue.Entry) error {
 	cq.publish(e.Ref, i)
 	b.max.Store(e.Next())
 	return nil
+}
+
+// keepPlaces writes a blank entry for each offset that is missing before e, since each may have been a record of its own.
+// Readers wait at these as in a plain queue, and a batch that comes back from a replica gets its entry in all of its places.
+// After an error it can be called again.
+func (cq *Queue) keepPlaces(e *queue.Entry) error {
+	b, from, last := cq.batch, cq.batch.max.Load(), cq.maxPhy.Load()
+	if e.Base <= from || e.End() <= last {
+		return nil
+	} else if last < 0 { // most queues without records have merely expired
+		from = max(from, e.Base-cq.perSegment())
+	}
+	if last < 0 && !cq.topic.table.mayLackFront(e) || e.Base-from > maxHoleEntries {
+		return nil
+	}
+	blank := queue.Entry{Ref: queue.Ref{PhyOffset: max(last, 0), Size: queue.BlankEntrySize},
+		StoreTimestamp: e.StoreTimestamp, Count: 1}
+	var unit [queue.EntryBytes]byte
+	for blank.Base = from; blank.Base < e.Base; blank.Base++ {
+		blank.Put(unit[:])
+		if err := cq.entries.append(unit[:]); err != nil {
+			return err
+		}
+		if i := cq.maxOffset.Add(1); last < 0 {
+			cq.minOffset.Store(i)
+			b.min.Store(blank.Next())
+		}
+		b.max.Store(blank.Next())
+	}
+	return nil
+}
+
+// mayLackFront tells that the records before the first entry of a queue may be lost rather than expired: the log has its
+// first file, or lacks one before the record. A mirror's queue begins anywhere.
+func (t *Table) mayLackFront(e *queue.Entry) bool {
+	if e.IsBlank() || t.cl.OwnTime(e.PhyOffset) < 0 {
+		return false
+	}
+	for p := int64(t.cl.MinOffset()); p < e.PhyOffset; p += t.cl.Files.FileSize {
+		if p == 0 || t.cl.Files.Find(p) == nil {
+			return true
+		}
+	}
+	return false
 }

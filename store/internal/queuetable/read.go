@@ -68,7 +68,10 @@ func (cq *Queue) Read(c *queue.Cursor, offset int64, n int) queue.ReadStatus {
 	c.Entries, c.Last = c.Entries[:max(count, 1)], c.Index+count == fileEnd
 	for i := range c.Entries {
 		if e := &c.Entries[i]; cq.batch != nil {
-			*e = queue.DecodeEntry(b[i*queue.EntryBytes:])
+			if *e = queue.DecodeEntry(b[i*queue.EntryBytes:]); i > 0 && e.Base == c.Entries[i-1].Base {
+				c.Entries, c.Last = c.Entries[:i], false // it repeats, see keepPlaces; the next read seeks behind it
+				break
+			}
 		} else {
 			e.Ref, e.Base, e.Count = queue.DecodeRef(b[i*queue.RefBytes:]), c.Index+int64(i), 1
 		}

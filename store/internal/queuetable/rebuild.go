@@ -193,8 +193,11 @@ func (cq *Queue) numberOn(mark checkpoint.QueueMark) error {
 			return nil
 		}
 		defer cq.maxPhy.Store(cq.maxPhy.Load())
-		return cq.appendBatch(&queue.Entry{Ref: queue.Ref{PhyOffset: cq.maxPhy.Load(), Size: queue.LastBlankSize},
-			Base: mark.Next - 1, Count: 1})
+		last := queue.Entry{Ref: queue.Ref{PhyOffset: cq.maxPhy.Load(), Size: queue.LastBlankSize}, Base: mark.Next - 1, Count: 1}
+		if err := cq.keepPlaces(&last); err != nil {
+			return err
+		}
+		return cq.appendBatch(&last)
 	}
 	q := mark.MaxOffset
 	end, phyOffset := cq.maxOffset.Load(), max(0, cq.maxPhy.Load())

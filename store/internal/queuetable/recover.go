@@ -245,7 +245,8 @@ func (cq *Queue) scan() (end, maxPhy int64, err error) {
 		if cq.batch != nil {
 			e = queue.DecodeEntry(b)
 		}
-		if !e.Valid(after) || !e.IsBlank() && e.PhyOffset < maxPhy && e.Ref != last { // a filler's entry repeats
+		repeats := e.Ref == last && (cq.batch == nil || e.Next() == after) // that of a filler or a restored batch
+		if !e.Valid(-1) || !repeats && (e.Base < after || !e.IsBlank() && e.PhyOffset < maxPhy) {
 			break
 		}
 		if after, last = e.Next(), e.Ref; !e.IsBlank() {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"sort"
 
 	"skylark/codec"
 	"skylark/store/internal/base"
@@ -53,6 +54,9 @@ func (a *Audit) checkEntries(d *record.Dispatch) {
 		for i := int64(1); i < int64(d.Filled) && !q.batch && r.From < a.entriesTo; i++ {
 			a.checkEntry(d, d.Topic, d.QueueID, int64(d.QueueOffset)+i)
 		}
+		if q.batch && q.audit.index >= 0 && !r.displaced {
+			a.checkRepeats(q, d, r.Place)
+		}
 	}
 	if a.o.LightDispatch() {
 		for l := d.LightEntries(); l.Next(); {
@@ -85,13 +89,38 @@ func (a *Audit) checkEntry(d *record.Dispatch, topic []byte, queueID int32, offs
 	if r.displaced = !r.vouched && a.belongsToAnother(q, e, p); r.displaced || p >= a.entriesTo {
 		return q, r
 	}
+	a.noteWrong(q, d, offset)
+	return q, r
+}
+
+// noteWrong notes that the entry at the audit's index should be that of a record.
+func (a *Audit) noteWrong(q *queueReader, d *record.Dispatch, offset int64) {
+	state := &q.audit
 	if state.wrong++; state.wrong == 1 {
 		state.firstWrong, a.stale = offset, append(a.stale, q)
 	}
 	if a.collect && state.index >= 0 {
 		a.patches = append(a.patches, queue.Patch{QueueKey: q.QueueKey, Index: state.index, Entry: queue.EntryFor(d)})
 	}
-	return q, r
+}
+
+// checkRepeats moves the audit's index over the further places of a batch, which it has if it was lost when its queue was
+// built. They all get its entry.
+func (a *Audit) checkRepeats(q *queueReader, d *record.Dispatch, in record.Place) {
+	state, p := &q.audit, int64(d.PhyOffset)
+	for i := state.index + 1; i < q.end && i <= state.index+in.Count && q.entry(i).Base != in.Next(); i++ {
+		if e := q.entry(i); e.Base < in.Offset || e.Base >= in.Next() || !e.IsBlank() && e.PhyOffset != p {
+			continue
+		}
+		for state.index < i {
+			state.index++
+			e := q.entry(state.index)
+			right := e.PhyOffset == p && int(e.Size) == d.Size && e.Base == in.Offset && a.detailsMatch(q, e, d)
+			if !right && !d.Lost && p < a.entriesTo {
+				a.noteWrong(q, d, in.Offset)
+			}
+		}
+	}
 }
 
 // countOf is the number of queue offsets that a record takes.
@@ -110,7 +139,14 @@ func (q *queueReader) locate(r record.Lost) int64 {
 	if last := q.audit.last.Place; last.Known() && last.Next() == r.Place.Offset && q.audit.index >= 0 {
 		return q.audit.index + 1
 	}
-	found := int64(-1)
+	found := q.first + int64(sort.Search(int(q.end-q.first), func(n int) bool {
+		e := q.entry(q.first + int64(n))
+		return e.Size <= 0 || e.Next() > r.Place.Offset
+	}))
+	if e := q.entry(found); e.Base == r.Place.Offset && (e.PhyOffset == r.From || e.IsBlank() && e.PhyOffset <= r.From) {
+		return found
+	}
+	found = -1
 	if q.each(base.Range{From: r.From, To: r.From + 1}, func(i int64, _ queue.Entry) { found = i }); found >= 0 {
 		return found
 	}
