@@ -36,7 +36,8 @@ type ReadLogHeader struct {
 }
 
 // FetchLog is the store's repair source. A slave asks its master, and a master its slaves. In a quorum it then asks every
-// member at its address, which needs no master, and answers store.ErrNoCopy if they all lack the range.
+// member at its address, which needs no master, and answers store.ErrNoCopy if they all lack the range. Neither
+// way can replace the other: the addresses come from the controllers, and the links work without those.
 func (node *Node) FetchLog(ctx context.Context, from store.PhyOffset, n int, accept func([]byte) bool) error {
 	if !node.ExpectsReplica() {
 		return store.ErrNoReplica
@@ -51,7 +52,7 @@ func (node *Node) FetchLog(ctx context.Context, from store.PhyOffset, n int, acc
 		codec.EncodeHeader(req, &ReadLogHeader{Group: node.GroupName(), PhyOffset: from, Size: int32(n), Epochs: epochs})
 		resp, err := call(ctx, req)
 		if err == nil {
-			err, answered = client.Check(req, resp), resp.Code == codec.RespSuccess || resp.Code == codec.RespQueryNotFound
+			err, answered = client.Check(req, resp), isAnswer(resp)
 		}
 		failures = append(failures, err)
 		return err == nil && len(resp.Body) == n && accept(resp.Body), answered
@@ -77,6 +78,13 @@ func (node *Node) FetchLog(ctx context.Context, from store.PhyOffset, n int, acc
 		return store.ErrNoCopy
 	}
 	return errors.Join(append(failures, err)...)
+}
+
+// isAnswer reports whether a replica has sent a range or is sure to lack it. Earlier releases also refuse with
+// QUERY_NOT_FOUND when they cannot tell, so only the remark shows that. It has these words in every release.
+func isAnswer(resp *codec.Command) bool {
+	return resp.Code == codec.RespSuccess || resp.Code == codec.RespQueryNotFound &&
+		(strings.Contains(resp.Remark, "the log has nothing at") || strings.Contains(resp.Remark, "has the epochs"))
 }
 
 // ExpectsReplica reports whether another broker should have a copy of the log.
