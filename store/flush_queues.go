@@ -9,6 +9,7 @@ import (
 	"skylark/store/internal/checkpoint"
 	"skylark/store/internal/index"
 	"skylark/store/internal/queue"
+	"skylark/store/internal/recovery"
 )
 
 // flushConsumeQueueService flushes the ConsumeQueues (Java FlushConsumeQueueService): every
@@ -26,7 +27,7 @@ type flushConsumeQueueService struct {
 	checkpoint *checkpoint.Store
 	reput      *reputMessageService
 	fail       func(error)
-	saveLosses func() error
+	repairs    *recovery.Repairer
 	dirty      base.Signal
 	mu         sync.Mutex // held for a flush
 	broken     atomic.Pointer[error]
@@ -124,7 +125,8 @@ func (s *flushConsumeQueueService) thorough() error { return s.thoroughUnless(ni
 func (s *flushConsumeQueueService) thoroughUnless(stop <-chan struct{}) error {
 	cuts := s.reput.cl.Cuts()
 	at, where := s.reput.dispatched.Load(), s.reput.where()
-	if err := errors.Join(s.table.FlushAll(at), s.index.Flush(), s.saveLosses()); err != nil {
+	lost := s.repairs.UnknownEnds()
+	if err := errors.Join(s.table.FlushAll(at), s.index.Flush()); err != nil {
 		return err
 	}
 	select {
@@ -134,6 +136,9 @@ func (s *flushConsumeQueueService) thoroughUnless(stop <-chan struct{}) error {
 	}
 	// The marks first: they must never be older than the checkpoint (see queuetable.Table.usableMarks).
 	if err := s.table.SaveMarks(); err != nil {
+		return err
+	}
+	if err := s.repairs.SaveQueueEnds(lost); err != nil {
 		return err
 	}
 	s.checkpoint.FlushedQueues(at)

@@ -177,7 +177,7 @@ type getter struct {
 	maxPhy int64
 	// hotBytes behind the end of the log count as in memory for the limits of an answer and for SuggestSlave.
 	hotBytes int64
-	// restored is the repairer's RestoredBytes before any entry was read.
+	// restored is the repairer's Restorations before any entry was read.
 	restored int64
 
 	// The run of records being gathered: [from, to) of the log in mf, with one reference.
@@ -210,7 +210,7 @@ func (s *MessageStore) newGetter(cq queue.Queue, req *GetRequest, res *GetResult
 	}
 	c.Pages, c.WantUnits = mapped.Pager{ReadAhead: s.readAhead, Settings: s.o, MayWait: req.AllowCold}, req.Filter != nil
 	g := getter{s: s, cq: cq, head: cq.Info(), req: req, res: res, cursor: c, tuning: s.o.Live(),
-		maxPhy: int64(s.cl.MaxOffset()), restored: s.repairs.RestoredBytes()}
+		maxPhy: int64(s.cl.MaxOffset()), restored: s.repairs.Restorations()}
 	g.hotBytes = s.reads.memoryPercent * int64(g.tuning.AccessMessageInMemoryMaxRatio)
 	g.filter, _ = req.Filter.(PropertyFilter)
 	g.watchHorizon()

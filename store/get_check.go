@@ -13,7 +13,7 @@ func (g *getter) skip(e queue.Ref, state queue.EntryState) bool {
 		return false
 	}
 	g.suspect = state != queue.EntryGone || g.s.repairs.AwaitsEntry(g.head.QueueKey, e) ||
-		g.s.repairs.RestoredBytes() != g.restored
+		g.s.repairs.Restorations() != g.restored
 	if g.suspect {
 		return false
 	}

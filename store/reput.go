@@ -298,6 +298,19 @@ func (s *reputMessageService) noteArrival(cq *queue.Head, offset int64) {
 	}
 }
 
+// resume announces the end of a queue again, after a repair has let its readers get further.
+func (s *reputMessageService) resume(k base.QueueKey) {
+	cq := s.table.Lookup(k.Topic, k.QueueID)
+	if s.wrote(); cq == nil || k.Topic == codec.StateTopic {
+		return
+	}
+	s.mu.Lock()
+	_, end := cq.Bounds()
+	s.arrived([]Arrival{{Topic: k.Topic, QueueID: k.QueueID, QueueOffset: QueueOffset(end - 1), TagsUnknown: true}})
+	s.mu.Unlock()
+	s.wake() // an assistant may have found mu taken
+}
+
 // pause waits after a failed write until the next try; false at the stop.
 func (s *reputMessageService) pause(err error) bool {
 	if s.flags.Set(base.FlagLogicsQueueError, err) {

@@ -151,7 +151,7 @@ func (s *MessageStore) wire(arrived func([]Arrival), replicated func() PhyOffset
 	s.cl.Alloc.Guard = s.clean.GuardLogFile
 	s.usage = usage.New(o, s.cl, s.reput.where)
 	s.repairs = recovery.NewRepairer(o, s.cl, s.queues, &s.flags, s.reput.where)
-	s.reput.copiedLoss, s.flushQueues.saveLosses = s.repairs.NoteDispatch, s.repairs.SaveQueueEnds
+	s.reput.copiedLoss, s.repairs.Resumed, s.flushQueues.repairs = s.repairs.NoteDispatch, s.reput.resume, s.repairs
 	s.scrub = recovery.NewScrubber(s.repairs, s.index)
 	s.readAhead = mapped.NewReadAheadService()
 	s.readAhead.Active = s.cl.Files.Last

@@ -187,7 +187,8 @@ type Arrival struct {
 	TagsCode       int64
 	StoreTimestamp int64
 	Properties     []byte // encoded; valid during the call only
-	// TagsUnknown tells that TagsCode says nothing: an inner batch without tags of its own.
+	// TagsUnknown tells that TagsCode says nothing: an inner batch without tags of its own, or the end of a wait at a
+	// damaged record, which is announced with the last offset of the queue.
 	TagsUnknown bool
 }
 

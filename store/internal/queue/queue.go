@@ -69,7 +69,7 @@ type Writer interface {
 	Add(d *record.Dispatch, mayWait bool, added AddedFunc) error
 	// AddRestored gives a record that was lost for a while its place in those of its queues that end before it, unless another
 	// message has got that offset. Without dispatched it only reserves the offsets. The caller holds the lock.
-	AddRestored(d *record.Dispatch, dispatched bool) error
+	AddRestored(d *record.Dispatch, dispatched bool, added AddedFunc) error
 	// Cut drops the entries of records behind p; if p is negative, all queues. The caller holds the lock.
 	Cut(p codec.PhyOffset) error
 	// Overwrite replaces entries durably; those of one queue stand together and ascend. The caller holds the lock.

@@ -34,10 +34,10 @@ func (t *Table) Add(d *record.Dispatch, mayWait bool, added queue.AddedFunc) err
 	return err
 }
 
-func (t *Table) AddRestored(d *record.Dispatch, dispatched bool) error {
+func (t *Table) AddRestored(d *record.Dispatch, dispatched bool, added queue.AddedFunc) error {
 	add := func(topic []byte, queueID int32, q, count int64) error {
 		if cq := t.findBytes(topic, queueID); cq != nil {
-			if _, end := cq.Bounds(); q < end {
+			if _, end := cq.Bounds(); q < end || int64(d.PhyOffset) < cq.maxPhy.Load() {
 				return nil
 			}
 		}
@@ -52,7 +52,9 @@ func (t *Table) AddRestored(d *record.Dispatch, dispatched bool) error {
 		if !free || !dispatched {
 			return nil
 		}
-		if _, err := t.putTo(topic, queueID, q, d, true); !errors.Is(err, errQueueOrder) && !errors.Is(err, queue.ErrTopicName) {
+		if cq, err := t.putTo(topic, queueID, q, d, true); cq != nil && err == nil {
+			added(&cq.Head, q)
+		} else if !errors.Is(err, errQueueOrder) && !errors.Is(err, queue.ErrTopicName) {
 			return err
 		}
 		return nil // the check that follows reports it

@@ -40,6 +40,10 @@ type Repairer struct {
 	turn chan struct{}
 	// reportedAt is when a read last logged that it waits, by clock.Steady. turn guards it.
 	reportedAt int64
+	// Resumed hears of a queue whose readers may get further than before. No lock is held.
+	Resumed func(base.QueueKey)
+	// endsReportedAt is reportedAt for the ends of queues. The scrubber owns it.
+	endsReportedAt int64
 	// ReplayedFrom is the lowest offset that recovery has walked for the queues.
 	ReplayedFrom int64
 	// savedEnds is the content of the file endsName.
@@ -48,15 +52,17 @@ type Repairer struct {
 	mu       sync.Mutex
 	source   ReplicaSource
 	wanted   []wantedRange
+	merges   int // counts the times that makeRoom has merged ranges
 	searched map[blankRun]bool
-	copying  bool // a missing file arrives, so no consumer's time runs out
+	stalled  map[base.QueueKey]struct{} // see noteStalled
+	copying  bool                       // a missing file arrives, so no consumer's time runs out
 	restarts *restarts
 	askedAt  time.Time // see askFor
 	failure  error     // of the last attempt to get a copy
 
 	settled atomic.Pointer[chan struct{}] // see settle
 
-	damagedRecords, restoredBytes, rebuiltEntries atomic.Int64
+	damagedRecords, restoredBytes, rebuiltEntries, restorations atomic.Int64
 }
 
 func NewRepairer(o *base.Settings, cl *commitlog.Log, queues queue.Store, flags *base.Flags,
@@ -141,7 +147,7 @@ func (r *Repairer) checkAll(in base.Range) error {
 func (r *Repairer) markLost(a *Audit) (err error) {
 	w := newLogWriter(r.o)
 	for _, d := range a.damage {
-		if !r.isWanted(d.Range) {
+		if !r.isReported(d.Range) {
 			for _, f := range damageFindings(&w.FileSet, d) {
 				r.report(f)
 			}

@@ -1,8 +1,10 @@
 package recovery
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
+	"math"
 	"path"
 	"slices"
 
@@ -16,8 +18,8 @@ import (
 // alone does not tell them from those that were lost after their dispatch.
 const endsName = "queueEnds.lost"
 
-// unknownEnds returns those ranges. Without StopAtLoss they are given up for good, since their offsets may be reused.
-func (r *Repairer) unknownEnds() (list []base.Range) {
+// UnknownEnds returns those ranges. Without StopAtLoss they are given up for good, since their offsets may be reused.
+func (r *Repairer) UnknownEnds() (list []base.Range) {
 	if !r.stopsAtLoss() {
 		r.GiveUpQueueEnds()
 	}
@@ -33,7 +35,7 @@ func (r *Repairer) unknownEnds() (list []base.Range) {
 }
 
 // AwaitsQueueEnds is MessageStore.AwaitsQueueEnds.
-func (r *Repairer) AwaitsQueueEnds() bool { return len(r.unknownEnds()) > 0 }
+func (r *Repairer) AwaitsQueueEnds() bool { return len(r.UnknownEnds()) > 0 }
 
 // GiveUpQueueEnds is MessageStore.GiveUpQueueEnds.
 func (r *Repairer) GiveUpQueueEnds() {
@@ -42,6 +44,10 @@ func (r *Repairer) GiveUpQueueEnds() {
 	for i := range r.wanted {
 		r.wanted[i].dispatched = false
 	}
+}
+
+func byStart(a, b base.Range) int {
+	return cmp.Or(cmp.Compare(a.From, b.From), cmp.Compare(a.To, b.To))
 }
 
 func (r *Repairer) endsFile() persist.File[[]base.Range] {
@@ -56,9 +62,10 @@ func (r *Repairer) endsFile() persist.File[[]base.Range] {
 	return persist.File[[]base.Range]{FS: r.o.FS, Path: path.Join(r.o.RootDir, endsName), Parse: parse}
 }
 
-// SaveQueueEnds must come before a checkpoint that passes a lost range. Calls must not overlap.
-func (r *Repairer) SaveQueueEnds() (err error) {
-	switch list, file := r.unknownEnds(), r.endsFile(); {
+// SaveQueueEnds saves what UnknownEnds has returned before a flush of the queues. It comes behind the marks, since only
+// these keep the entries of a restored range, and before the checkpoint, which may pass a lost one. Calls must not overlap.
+func (r *Repairer) SaveQueueEnds(list []base.Range) (err error) {
+	switch file := r.endsFile(); {
 	case slices.Equal(list, r.savedEnds):
 	case len(list) == 0:
 		if err = errors.Join(file.Remove(persist.Main), r.o.FS.SyncDir(r.o.RootDir)); err == nil {
@@ -73,8 +80,8 @@ func (r *Repairer) SaveQueueEnds() (err error) {
 	return err
 }
 
-// LoadQueueEnds awaits what is still lost of the saved ranges, and saves those of this recovery. If the file is damaged,
-// any tombstone may be one of them.
+// LoadQueueEnds awaits what is still lost of the saved ranges, and adds those of this recovery to the file. What was restored
+// just before a crash gets its entries again. If the file is damaged, any tombstone may be one of the ranges.
 func (r *Repairer) LoadQueueEnds() error {
 	saved, end := r.endsFile().Read(persist.Main), r.cl.RecordBoundary()
 	if r.savedEnds = saved.Value; saved.Err != nil && !saved.Missing() {
@@ -83,15 +90,27 @@ func (r *Repairer) LoadQueueEnds() error {
 	}
 	log := commitlog.NewReader(r.o, record.CheckLengths)
 	defer log.Files.Close()
-	for _, in := range r.savedEnds {
-		if in.To = min(in.To, end); log.Intact(in.From) { // or the log was cut, or the file is missing
-			if err := r.awaitIn(in); err != nil {
+	var walked int64
+	for _, in := range slices.SortedFunc(slices.Values(r.savedEnds), byStart) {
+		walk := base.Range{From: in.From, To: min(in.To, end)}
+		if !log.Intact(in.From) { // it is damaged or missing, or no record boundary any more after a cut
+			walk.From = log.Files.FileStart(in.From)
+		}
+		if walk.From = max(walk.From, walked); walk.Len() > 0 {
+			a, err := r.extendQueues(walk, math.MaxInt, func(d *record.Dispatch) bool { return int64(d.PhyOffset) >= in.From })
+			if err != nil {
 				return err
 			}
+			r.AwaitReplica(a)
+			walked = a.end
 		}
 		r.noteDispatched(in)
 	}
-	if err := r.SaveQueueEnds(); !base.IsDiskFull(err) { // then the next flush tries again
+	list := r.UnknownEnds()
+	if r.stopsAtLoss() { // the entries that were added just now are not durable
+		list = slices.SortedFunc(slices.Values(append(list, r.savedEnds...)), byStart)
+	}
+	if err := r.SaveQueueEnds(slices.Compact(list)); !base.IsDiskFull(err) { // then the next flush tries again
 		return err
 	}
 	return nil

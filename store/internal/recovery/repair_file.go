@@ -20,9 +20,13 @@ const maxAwaitedCopies = 8
 func (r *Repairer) AwaitFiles(in *Inspection) {
 	size, until := r.cl.Files.FileSize, clock.Steady(r.o.Clock)+ReplicaTimeout.Milliseconds()
 	for _, hole := range in.holes {
-		for from := hole.From; from < min(hole.To, hole.From+maxWanted*size); from += size {
-			r.damagedRecords.Add(1)
-			r.want(wantedRange{Range: base.Range{From: from, To: from + size}, until: until})
+		r.damagedRecords.Add(hole.Len() / size)
+		for ; hole.Len() > 0; hole.From += size {
+			if hole.Len() > maxWanted*size {
+				r.want(wantedRange{Range: hole, until: until, unexamined: true})
+				break
+			}
+			r.want(wantedRange{Range: base.Range{From: hole.From, To: hole.From + size}, until: until})
 		}
 	}
 }

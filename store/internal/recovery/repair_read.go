@@ -36,7 +36,9 @@ func (r *Repairer) RepairEntry(cq queue.Queue, i int64, eager bool) bool {
 	settled := *r.settled.Load()
 	err := r.repairAround(cq, i)
 	if errors.Is(err, errAwaitsReplica) {
-		r.reportWait(cq, i)
+		r.noteStalled(cq.Info().QueueKey)
+		r.reportWait(&r.reportedAt, "a queue waits", "topic", cq.Info().Topic, "queueId", cq.Info().QueueID,
+			"queueOffset", cq.At(i).Base)
 	}
 	<-r.turn
 	if err == nil || errors.Is(err, base.ErrStoreChanged) {
@@ -50,18 +52,17 @@ func (r *Repairer) RepairEntry(cq queue.Queue, i int64, eager bool) bool {
 }
 
 // reportWait tells the operator, once a minute, of a wait that no timeout ends.
-func (r *Repairer) reportWait(cq queue.Queue, i int64) {
+func (r *Repairer) reportWait(reportedAt *int64, who string, args ...any) {
 	now := clock.Steady(r.o.Clock)
-	if !r.stopsAtLoss() || r.reportedAt != 0 && now-r.reportedAt < time.Minute.Milliseconds() {
+	if !r.stopsAtLoss() || *reportedAt != 0 && now-*reportedAt < time.Minute.Milliseconds() {
 		return
 	}
 	r.mu.Lock()
 	failure := r.failure
 	r.mu.Unlock()
-	r.reportedAt = now
-	r.o.Log.Warn("a queue waits for a replica's copy of a damaged record; start all replicas, or set skipLostArchives=true "+
-		"to give the record up", "topic", cq.Info().Topic, "queueId", cq.Info().QueueID, "queueOffset", cq.At(i).Base,
-		"err", failure)
+	*reportedAt = now
+	r.o.Log.Warn(who+" for a replica's copy of a damaged record; start all replicas, or set skipLostArchives=true "+
+		"to give the record up", append(args, "err", failure)...)
 }
 
 // sleep returns false if the store closes first.

@@ -11,6 +11,7 @@ import (
 	"skylark/codec"
 	"skylark/store/internal/base"
 	"skylark/store/internal/commitlog"
+	"skylark/store/internal/queue"
 	"skylark/store/internal/record"
 )
 
@@ -40,7 +41,8 @@ func (r *Repairer) restore() (left bool) {
 	r.mu.Unlock()
 	timedOut := false
 	for _, w := range wanted {
-		if unheeded := w.hopeless || w.tombstone && !w.dispatched && !w.read; source == nil || timedOut && unheeded {
+		unheeded := w.hopeless || w.tombstone && !w.dispatched && !w.read
+		if source == nil || w.unexamined || timedOut && unheeded {
 			continue
 		}
 		err := r.restoreRange(source, w)
@@ -53,6 +55,10 @@ func (r *Repairer) restore() (left bool) {
 		if errors.Is(err, base.ErrNoReplica) && !r.stopsAtLoss() || r.ctx.Err() != nil {
 			break
 		}
+	}
+	left = source != nil && r.examineAll() || left
+	if ends := r.UnknownEnds(); left && len(ends) > 0 {
+		r.reportWait(&r.endsReportedAt, "this replica cannot lead, and waits", "phyOffset", ends[0].From, "ranges", len(ends))
 	}
 	return left
 }
@@ -110,44 +116,54 @@ func (r *Repairer) restoreRange(source ReplicaSource, w wantedRange) error {
 
 // restored ends the wait for a range that has its bytes again. Its entries come first, or consumers would skip blank ones.
 func (r *Repairer) restored(in base.Range) error {
-	left, err := r.extendQueues(in)
-	if err != nil {
-		return err
-	}
-	err = base.ErrStoreChanged
-	for errors.Is(err, base.ErrStoreChanged) && r.isWanted(in) {
-		err = r.checkAll(base.Range{From: in.From, To: min(in.To, int64(r.dispatched()))})
-	}
+	a, err := r.giveEntries(in, math.MaxInt)
 	if !r.isWanted(in) {
 		return nil // restored or cut meanwhile
 	}
 	size := in.Len()
-	for _, l := range left {
+	for _, l := range a.lost {
 		size -= l.Len()
 	}
 	r.restoredBytes.Add(size)
-	r.narrow(in, left)
+	if err != nil { // the wait goes on, but needs no replica any more
+		r.update(in, func(w *wantedRange) { w.unexamined, w.hopeless = true, false })
+	} else {
+		r.narrow(in, a.lost)
+	}
 	r.o.Log.Warn("damaged part of the commit log restored from a replica", "file", newLogWriter(r.o).Path(in.From),
 		"phyOffset", in.From, "sizeBytes", size)
-	return err
+	return nil
+}
+
+// giveEntries is extendQueues that also mends the entries within the queues.
+func (r *Repairer) giveEntries(in base.Range, maxLosses int) (*Audit, error) {
+	a, err := r.extendQueues(in, maxLosses, func(*record.Dispatch) bool { return r.isWanted(in) }) // a cut ends that
+	in.To = min(in.To, a.end)
+	for again := err == nil; again && r.isWanted(in); again = errors.Is(err, base.ErrStoreChanged) {
+		err = r.checkAll(base.Range{From: in.From, To: min(in.To, int64(r.dispatched()))})
+	}
+	r.restorations.Add(1)
+	return a, err
 }
 
 // extendQueues adds restored records to the queues that end before them. A tombstone names no light queues, and may not even
-// name the record's own. It returns the tombstones that are left.
-func (r *Repairer) extendQueues(in base.Range) (left []record.Lost, err error) {
-	a := auditOf(r.cl, r.queues)
+// name the record's own. The audit has what is still lost. It ends early behind maxLosses of those.
+func (r *Repairer) extendQueues(in base.Range, maxLosses int, wanted func(*record.Dispatch) bool) (a *Audit, err error) {
+	a = auditOf(r.cl, r.queues)
+	added := func(q *queue.Head, _ int64) { r.noteStalled(q.QueueKey) }
 	a.withoutEntries = true
 	a.visit = func(_ *codec.Record, d *record.Dispatch) bool {
 		d.SetTagsCode(r.o)
 		r.queues.Exclusive(func() {
-			if d.Consumable() && r.isWanted(in) { // a cut ends that
-				err = r.queues.AddRestored(d, d.PhyOffset < r.dispatched())
+			if d.Consumable() && wanted(d) {
+				err = r.queues.AddRestored(d, d.PhyOffset < r.dispatched(), added)
 			}
 		})
-		return err == nil && r.ctx.Err() == nil
+		within := d.IsLoss() && !d.Lost // several such tombstones may make one range
+		return err == nil && r.ctx.Err() == nil && (within || len(a.lost)+len(a.damage) < maxLosses)
 	}
 	walkErr := a.walk(in.From, in.To)
-	return a.lost, cmp.Or(err, walkErr, r.ctx.Err())
+	return a, cmp.Or(err, walkErr, r.ctx.Err())
 }
 
 // replicaLog reads the log of the replica behind the first skip ones, up to end.

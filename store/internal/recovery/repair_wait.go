@@ -19,7 +19,7 @@ import (
 const (
 	// ReplicaTimeout is how long consumers wait without StopAtLoss.
 	ReplicaTimeout = 30 * time.Second
-	// maxWanted bounds the ranges that are asked for between two passes of the scrubber, which finds the rest again.
+	// maxWanted bounds the wanted ranges; see makeRoom.
 	maxWanted = 1024
 )
 
@@ -30,6 +30,8 @@ type wantedRange struct {
 	until int64
 	// tombstone means that the range is that of a tombstone, and no newly found damage.
 	tombstone bool
+	// unexamined means that the range stands for whatever is lost in it, and for records that may lack their entries.
+	unexamined bool
 	// hopeless means that no replica has a copy. They are still asked, since one may get it from a backup.
 	hopeless bool
 	// dispatched means that the queues got their entries while the range was lost, so they may end too early.
@@ -79,14 +81,13 @@ func (r *Repairer) want(w wantedRange) wantedRange {
 
 func (r *Repairer) wantLocked(w wantedRange) wantedRange {
 	for i := range r.wanted {
-		if known := &r.wanted[i]; known.Range == w.Range || known.contains(w.Range) && !w.tombstone {
+		if known := &r.wanted[i]; known.standsFor(w) {
 			known.dispatched = known.dispatched || w.dispatched
 			return *known
 		}
 	}
 	if len(r.wanted) == maxWanted {
-		i := max(slices.IndexFunc(r.wanted, func(w wantedRange) bool { return w.tombstone }), 0)
-		r.wanted = slices.Delete(r.wanted, i, i+1)
+		r.makeRoom()
 	}
 	r.wanted = append(r.wanted, w)
 	r.wake()
@@ -95,26 +96,57 @@ func (r *Repairer) wantLocked(w wantedRange) wantedRange {
 
 func (w wantedRange) contains(in base.Range) bool { return w.From <= in.From && in.To <= w.To }
 
+func (w wantedRange) standsFor(other wantedRange) bool {
+	return w.unexamined == other.unexamined &&
+		(w.Range == other.Range || w.contains(other.Range) && !other.tombstone && !other.unexamined)
+}
+
+// outside returns what is left of w without a range.
+func (w wantedRange) outside(in base.Range) (rest []wantedRange) {
+	for _, w.Range = range []base.Range{{From: w.From, To: in.From}, {From: in.To, To: w.To}} {
+		if w.Len() >= record.MinBytes {
+			rest = append(rest, w)
+		}
+	}
+	return rest
+}
+
+// isReported tells that damage is wanted by itself.
+func (r *Repairer) isReported(in base.Range) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.ContainsFunc(r.wanted, func(w wantedRange) bool { return w.contains(in) && !w.unexamined })
+}
+
 func (r *Repairer) isWanted(in base.Range) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return slices.ContainsFunc(r.wanted, func(w wantedRange) bool { return w.contains(in) })
 }
 
-// update changes a wanted range, under the lock.
+// update changes a range that is wanted by itself, under the lock.
 func (r *Repairer) update(in base.Range, change func(w *wantedRange)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if i := slices.IndexFunc(r.wanted, func(w wantedRange) bool { return w.Range == in }); i >= 0 {
+	if i := slices.IndexFunc(r.wanted, func(w wantedRange) bool { return w.Range == in && !w.unexamined }); i >= 0 {
 		change(&r.wanted[i])
 	}
 }
 
-// Forget stops asking for what overlaps a range.
+// Forget stops asking for what overlaps a range, except for the rest of an unexamined one.
 func (r *Repairer) Forget(in base.Range) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.wanted = slices.DeleteFunc(r.wanted, func(w wantedRange) bool { return w.Overlaps(in) })
+	var rest []wantedRange
+	r.wanted = slices.DeleteFunc(r.wanted, func(w wantedRange) bool {
+		if w.unexamined && w.Overlaps(in) {
+			rest = append(rest, w.outside(in)...)
+		}
+		return w.Overlaps(in)
+	})
+	for _, w := range rest {
+		r.wantLocked(w)
+	}
 }
 
 // narrow stops asking for a restored range, except for the tombstones left in it. The rest of wider damage stays wanted.
@@ -127,12 +159,7 @@ func (r *Repairer) narrow(in base.Range, left []record.Lost) {
 		if !w.Overlaps(in) {
 			return false
 		}
-		dispatched = dispatched || w.dispatched
-		for _, w.Range = range []base.Range{{From: w.From, To: in.From}, {From: in.To, To: w.To}} {
-			if w.Len() >= record.MinBytes {
-				rest = append(rest, w)
-			}
-		}
+		dispatched, rest = dispatched || w.dispatched, append(rest, w.outside(in)...)
 		return true
 	})
 	for _, l := range left {
@@ -163,6 +190,23 @@ func (r *Repairer) askFor(in base.Range) {
 // settle wakes the reads that wait for a range, when one has been restored or given up.
 func (r *Repairer) settle() {
 	close(*r.settled.Swap(new(make(chan struct{}))))
+	r.mu.Lock()
+	queues := r.stalled
+	r.stalled = nil
+	r.mu.Unlock()
+	for k := range queues {
+		r.Resumed(k)
+	}
+}
+
+// noteStalled has Resumed called for a queue at the next settle.
+func (r *Repairer) noteStalled(k base.QueueKey) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.stalled == nil {
+		r.stalled = map[base.QueueKey]struct{}{}
+	}
+	r.stalled[k] = struct{}{}
 }
 
 // WaitAgain gives the replicas a new ReplicaTimeout, because they had no chance to answer so far.
@@ -177,8 +221,8 @@ func (r *Repairer) WaitAgain() {
 	}
 }
 
-// RestoredBytes grows before a wait ends. So a read can tell that what it saw as lost may be back.
-func (r *Repairer) RestoredBytes() int64 { return r.restoredBytes.Load() }
+// Restorations grows before a wait ends. So a read can tell that what it saw as lost may be back.
+func (r *Repairer) Restorations() int64 { return r.restorations.Load() }
 
 // awaited tells whether consumers should still wait for a replica's copy of a part of a wanted range.
 func (r *Repairer) awaited(in base.Range) bool {

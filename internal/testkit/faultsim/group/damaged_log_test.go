@@ -387,3 +387,19 @@ func (r *rig) damageWithOneAway(master *machine, at int64) *machine {
 	slaves[1].damageRecord(at)
 	return slaves[0]
 }
+
+func TestParkedPopWakesWhenADamagedRecordIsBack(t *testing.T) {
+	t.Parallel()
+	singleRun(t, majority+syncFlush, func(r *rig, master *machine) {
+		r.must(master, putTopic(waitingPops.topic, 1))
+		r.must(master, putGroup(waitingPops.group, 16))
+		_, at := stored(r.must(master, r.newMessage(plain, waitingPops.topic, 0).request()))
+		away, began := r.damageWithOneAway(master, int64(at)), time.Now()
+		answer := r.observer.begin(master, waitingPops.pop(1, func(h *codec.PopMessageRequestHeader) { h.PollTime = 30_000 }))
+		elapse(time.Second)
+		away.start()
+		if got := r.deliveries(answer()); len(got) != 1 || time.Since(began) > 20*time.Second {
+			r.fatalf("stalled: a parked pop gets %d messages in %v", len(got), time.Since(began))
+		}
+	})
+}
