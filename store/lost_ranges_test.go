@@ -1,6 +1,7 @@
 package store
 
 import (
+	"context"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -147,4 +148,40 @@ func (fs unwritableQueues) OpenReadWrite(name string) (vfs.File, error) {
 		return nil, syscall.EMFILE
 	}
 	return fs.FS.OpenReadWrite(name)
+}
+
+// Two requests for a range may reach different replicas, as when one of them has become the master in between.
+func TestCopyThatChangesBetweenRequestsDoesNotEndTheWait(t *testing.T) {
+	large := func(o *Options) { o.MappedFileSizeCommitLog, o.MaxMessageSize = 4<<20, 2<<20 }
+	for _, bodyBytes := range []int{20_000, 3 << 18} {
+		for bad := range 8 {
+			synctest.Test(t, func(t *testing.T) {
+				fs, q := vfs.NewMem(), new(quorum)
+				s := q.start(t, fs, large)
+				mustPut(t, s, testMessage("T", 0, strings.Repeat("x", bodyBytes)))
+				end := mustPut(t, s, testMessage("T", 0, strings.Repeat("x", bodyBytes))).EndOffset
+				mustPut(t, s, testMessage("T", 0, "next"))
+				awaitDispatch(t, s)
+				log := logBytes(s)
+				fs = fs.CloneAll()
+				require.NoError(t, fs.Corrupt(logFile(0), 0, int64(end), zeroOut))
+				s = q.start(t, fs, large)
+				synctest.Wait()
+				requests := 0
+				s.SetRepairSource(func(_ context.Context, from PhyOffset, n int, accept func([]byte) bool) error {
+					offer := []byte(log[from:][:n])
+					if requests++; requests == bad+1 {
+						clear(offer)
+					}
+					if accept(offer) {
+						return nil
+					}
+					return ErrNotFound
+				})
+				elapse(recovery.MaxRestoreDelay)
+				require.True(t, log == logBytes(s), "%d bytes, request %d", bodyBytes, bad)
+				require.False(t, s.AwaitsQueueEnds())
+			})
+		}
+	}
 }

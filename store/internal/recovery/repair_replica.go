@@ -95,6 +95,7 @@ func (r *Repairer) restoreRange(source ReplicaSource, w wantedRange) error {
 	}
 	for skip := range maxFetchReplicas {
 		copied := r.replicaLog(source, skip, in.To)
+		copied.Peek(in.From, min(in.Len(), maxFetchBytes)) // so that a short range is judged and written from the same answer
 		if better := r.improves(copied, w); copied.Err != nil {
 			return copied.Err
 		} else if !better {
@@ -119,6 +120,9 @@ func (r *Repairer) restored(in base.Range) error {
 	a, err := r.giveEntries(in, math.MaxInt)
 	if !r.isWanted(in) {
 		return nil // restored or cut meanwhile
+	}
+	for _, d := range a.damage { // a long range is fetched again to be written, and another replica may have answered
+		a.lost = append(a.lost, record.Lost{Range: d.Range})
 	}
 	size := in.Len()
 	for _, l := range a.lost {
