@@ -80,8 +80,8 @@ func (r *Repairer) SaveQueueEnds(list []base.Range) (err error) {
 	return err
 }
 
-// LoadQueueEnds awaits what is still lost of the saved ranges, and adds those of this recovery to the file. What was restored
-// just before a crash gets its entries again. If the file is damaged, any tombstone may be one of the ranges.
+// LoadQueueEnds awaits what is still lost of the saved ranges, and adds those of this recovery to the file. What was
+// restored just before a crash gets its entries again. If the file is damaged, any tombstone may be one of the ranges.
 func (r *Repairer) LoadQueueEnds() error {
 	saved, end := r.endsFile().Read(persist.Main), r.cl.RecordBoundary()
 	if r.savedEnds = saved.Value; saved.Err != nil && !saved.Missing() {

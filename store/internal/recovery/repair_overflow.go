@@ -37,7 +37,8 @@ func (r *Repairer) makeRoom() {
 	r.merges++
 }
 
-// examineAll takes a step in each unexamined range, while there is room for what it may find. It returns whether there was any.
+// examineAll takes a step in each unexamined range, while there is room for what it may find.
+// It returns whether there was any.
 func (r *Repairer) examineAll() (found bool) {
 	r.mu.Lock()
 	wanted, merges := slices.Clone(r.wanted), r.merges
