@@ -41,7 +41,7 @@ func MayBeSDK(language codec.LanguageCode, version int, h *codec.PullMessageHead
 		(language == codec.LanguageJava && namesFilter || isGoSDK(language, version))
 }
 
-// IsSDK goes by the client's heartbeat, and by MayBeSDK while the first one is still due. RocketMQ's proxy sends none.
+// IsSDK goes by the client's heartbeat or report, and by MayBeSDK until one is due. RocketMQ's proxy sends neither.
 func (s *Session) IsSDK(mayBe bool, clk clock.Clock) bool {
 	return mayBe && s.ClientID.Load() == nil && clock.Steady(clk)-s.opened < HeartbeatWaitMillis || s.sdk.Load()
 }
@@ -172,6 +172,9 @@ func (svc *Service) request(s *Session, r *report, q Question) {
 			answer = Report{hurried: true}
 		} else if info != nil {
 			answer = svc.readReport(info, q, r.shared)
+		}
+		if awaited && s.ClientID.Load() == nil && max(answer.Started, answer.Subscribed) > 0 {
+			s.sdk.Store(true)
 		}
 		if answer.Sub != nil && svc.isNewFilter(q.Conn, q.Group, answer.Sub) {
 			svc.o.WakePulls(q.Conn, q.Group, []*conn.Subscription{answer.Sub})

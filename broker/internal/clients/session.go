@@ -36,7 +36,7 @@ type Session struct {
 	Starts atomic.Pointer[Starts]
 	// ClientID is that of the latest heartbeat, or nil.
 	ClientID atomic.Pointer[string]
-	// sdk says that a heartbeat has shown the client to be Apache's Java or Go SDK.
+	// sdk says that a heartbeat, or else a report, has shown the client to be Apache's Java or Go SDK.
 	sdk atomic.Bool
 	// Unnamed is what it has pulled before a heartbeat named it.
 	Unnamed roster.Sender

@@ -164,7 +164,9 @@ func (q *Pull) resumeIdle(since, firstPullAt int64) (_ int64, outcome pullOutcom
 		since = min(since, earlier)
 	case !q.MayWait:
 		return since, pullWouldWait, true
-	case r.ClientID != "" && !q.svc.o.Self.IsSlave():
+	case r.ClientID == "": // it may be any of them
+		since = min(since, cmp.Or(table.EarliestIdle(r), never))
+	case !q.svc.o.Self.IsSlave():
 		table.SetIdle(r, since)
 	}
 	return since, outcome, false
