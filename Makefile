@@ -58,6 +58,7 @@ dist: ## Build the archives, packages and images
 
 # The files in deploy/, with Prometheus and, if it is there, Helm. As root, DEPLOYFLAGS=-install also installs and purges the deb.
 deploy-test: bin/skylark
+	$(GO) test -C deploy/dist -vet=off .
 	SKYLARK='$(CURDIR)/bin/skylark' $(GO) test -vet=off -tags interop -count=1 -timeout 20m -v \
 		./test/deploy $(DEPLOYFLAGS)
 

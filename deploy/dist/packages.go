@@ -30,7 +30,11 @@ func (r release) contents() (all files.Contents, err error) {
 		add(files.TypeSymlink, "skylark", "/usr/bin/"+name, "root", 0o777)
 	}
 	add(files.TypeFile, "LICENSE", "/usr/share/doc/skylark/copyright", "root", 0o644)
+	// Unlike dpkg, rpm removes only the directories that are listed.
+	add(files.TypeDir, "", "/usr/share/doc/skylark", "root", 0o755)
+	add(files.TypeDir, "", "/usr/share/skylark", "root", 0o755)
 	for _, part := range []string{"manual", "reference", "internals"} {
+		add(files.TypeDir, "", "/usr/share/doc/skylark/"+part, "root", 0o755)
 		add(files.TypeFile, "docs/"+part+"/*", "/usr/share/doc/skylark/"+part+"/", "root", 0o644)
 	}
 	add(files.TypeFile, "deploy/monitoring/*", "/usr/share/skylark/", "root", 0o644)
