@@ -48,7 +48,7 @@ const readOnceByJava = `bindAddress bitMapLengthConsumeQueueExt brokerHeartbeatI
 func TestKeysThatJavaRereadsAreLive(t *testing.T) {
 	page, err := os.ReadFile("../docs/manual/configuration.md")
 	require.NoError(t, err)
-	_, differences, _ := strings.Cut(string(page), "### Keys that Java rereads")
+	_, differences, _ := strings.Cut(string(page), "### Keys that RocketMQ rereads")
 	differences, _, _ = strings.Cut(differences, "\n## ")
 	set, pool := NewBrokerSet(), regexp.MustCompile(`Pool(Nums|QueueCapacity)$|^metric`)
 	keys := workingKeys(set)
