@@ -46,7 +46,6 @@ func describe(t *testing.T, command string) []string {
 
 // TestCommands covers the commands that TestFlags leaves out because the first release lacks them.
 func TestCommands(t *testing.T) {
-	t.Parallel()
 	var lines []string
 	for _, command := range []string{"admin", "admin controller list", "admin controller add",
 		"admin controller remove", "admin controller replace", "mqadmin", "proxy", "console", "doctor",

@@ -116,11 +116,21 @@ func flagsInHelp(command, help string) (lines []string) {
 	return lines
 }
 
+// runHere runs a command line in this process and returns all that it prints. It is nil in the first three releases.
+var runHere func(t *testing.T, argv []string) (string, error)
+
+// askHelp starts the binary. The short form, which would spend most of its time on that, runs the same code in this process.
+// So a test that calls askHelp must not be parallel.
 func askHelp(t *testing.T, command string, more ...string) (string, error) {
-	cmd := exec.Command(buildBinary(t), slices.Concat(strings.Fields(command), []string{"-h"}, more)...)
+	argv := slices.Concat([]string{"skylark"}, strings.Fields(command), []string{"-h"}, more)
 	if strings.HasPrefix(command, "mq") && !strings.HasPrefix(command, "mqadmin") {
-		cmd.Args = cmd.Args[1:] // as if started through a link of that name
+		argv = argv[1:] // as if started through a link of that name
 	}
+	if testing.Short() && runHere != nil {
+		return runHere(t, argv)
+	}
+	cmd := exec.Command(buildBinary(t))
+	cmd.Args = argv
 	help, err := cmd.CombinedOutput()
 	return string(help), err
 }
@@ -151,7 +161,6 @@ func addUnlisted(t *testing.T, releases []string, file string, lines []string) [
 }
 
 func TestFlags(t *testing.T) {
-	t.Parallel()
 	binary := buildBinary(t)
 	var flags []string
 	for _, command := range []string{"standalone", "namesrv", "broker", "controller", "admin handover", "bench produce",
