@@ -65,7 +65,31 @@ type listed struct {
 	GoFiles    []string
 }
 
-func packages(t *testing.T) (out []listed) {
+// The tests share what they have listed and parsed, so none of them may change it or be parallel.
+var (
+	allPackages []listed
+	trees       = map[string]*ast.File{}
+	positions   = token.NewFileSet() // of trees
+)
+
+// parse returns the syntax of a file.
+func parse(t *testing.T, file string) *ast.File {
+	if trees[file] == nil {
+		tree, err := parser.ParseFile(positions, file, nil, 0)
+		require.NoError(t, err)
+		trees[file] = tree
+	}
+	return trees[file]
+}
+
+func packages(t *testing.T) []listed {
+	if allPackages == nil {
+		allPackages = listPackages(t)
+	}
+	return allPackages
+}
+
+func listPackages(t *testing.T) (out []listed) {
 	cmd := exec.Command("go", "list", "-tags=iouring,interop", "-json=ImportPath,Imports,Doc,Name,GoFiles", "./...")
 	cmd.Dir, cmd.Env = root(t), append(os.Environ(), "GOOS=linux")
 	sources(t) // go test repeats a test only if it has looked at what changed
@@ -120,24 +144,20 @@ func rel(t *testing.T, file string) string {
 }
 
 func TestFunctionsAndCalls(t *testing.T) {
-	fset := token.NewFileSet()
 	for _, file := range sources(t) {
-		data, err := os.ReadFile(file)
-		require.NoError(t, err)
-		tree, err := parser.ParseFile(fset, file, data, 0)
-		require.NoError(t, err)
+		tree := parse(t, file)
 		test := strings.HasSuffix(file, "_test.go")
 		for _, d := range tree.Decls {
 			fn, ok := d.(*ast.FuncDecl)
 			if !ok || test {
 				continue
 			}
-			lines := fset.Position(fn.End()).Line - fset.Position(fn.Pos()).Line + 1
+			lines := positions.Position(fn.End()).Line - positions.Position(fn.Pos()).Line + 1
 			if lines > maxFunctionLines {
 				t.Errorf("%s: func %s has %d lines, at most %d", rel(t, file), fn.Name.Name, lines, maxFunctionLines)
 			}
 		}
-		for _, problem := range bannedCalls(rel(t, file), tree, fset) {
+		for _, problem := range bannedCalls(rel(t, file), tree, positions) {
 			t.Error(problem)
 		}
 	}

@@ -128,19 +128,17 @@ func isTimeCall(e ast.Expr, name string) bool {
 
 // Tests wait for a condition, not for a time, unless the time is virtual.
 func TestNoSleepingTests(t *testing.T) {
-	fset := token.NewFileSet()
 	packages := map[string]map[string]*testFunc{}
 	for _, file := range sources(t) {
 		if !strings.HasSuffix(file, "_test.go") {
 			continue
 		}
-		tree, err := parser.ParseFile(fset, file, nil, 0)
-		require.NoError(t, err)
+		tree := parse(t, file)
 		key := filepath.Dir(file) + " " + tree.Name.Name
 		if packages[key] == nil {
 			packages[key] = map[string]*testFunc{}
 		}
-		addFuncs(packages[key], rel(t, file), tree, fset)
+		addFuncs(packages[key], rel(t, file), tree, positions)
 	}
 	for _, funcs := range packages {
 		for _, at := range sleepers(funcs) {
@@ -178,10 +176,8 @@ func TestSleepers(t *testing.T) {
 
 // A skipped test says why, so that nobody takes it for one that passed.
 func TestSkipsHaveReasons(t *testing.T) {
-	fset := token.NewFileSet()
 	for _, file := range sources(t) {
-		tree, err := parser.ParseFile(fset, file, nil, 0)
-		require.NoError(t, err)
+		tree := parse(t, file)
 		ast.Inspect(tree, func(n ast.Node) bool {
 			call, ok := n.(*ast.CallExpr)
 			if !ok {
@@ -193,7 +189,7 @@ func TestSkipsHaveReasons(t *testing.T) {
 			}
 			name := sel.Sel.Name
 			if name == "SkipNow" || (name == "Skip" || name == "Skipf") && len(call.Args) == 0 {
-				t.Errorf("%s:%d: %s without a reason", rel(t, file), fset.Position(n.Pos()).Line, name)
+				t.Errorf("%s:%d: %s without a reason", rel(t, file), positions.Position(n.Pos()).Line, name)
 			}
 			return true
 		})
