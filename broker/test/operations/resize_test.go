@@ -390,20 +390,17 @@ func TestRetiredBrokerReturnsWithAnEmptyLog(t *testing.T) {
 	})
 }
 
-func TestRetireOutlastsAFailover(t *testing.T) {
-	g, network := StartGuided(t), mem.NewNetwork()
-	others := g.Dialer
-	g.Dialer = client.DialerFunc(func(ctx context.Context, nw, addr string) (net.Conn, error) {
-		if addr == fleetNamesrv {
-			return network.Dial(ctx, addr)
-		}
-		return others.DialContext(ctx, nw, addr)
-	})
-	f := newFleet(t, network, g.Dialer)
-	f.a = g.Broker(fleetConf + QuorumConf)
-	slaves := []*Instance{g.Broker(fleetConf + QuorumConf), g.Broker(fleetConf + QuorumConf)}
-	f.b = Start(t, Setup{Conf: fleetConf + "brokerName=broker-b\ntimerMaxDelaySec=4000\n", Namesrv: g.Dialer})
-	g.InSync(f.a, 3)
+func TestRetireOutlastsAFailover(t *testing.T) { synctest.Test(t, retireThroughAFailover) }
+
+func retireThroughAFailover(t *testing.T) {
+	network := mem.NewNetwork()
+	dial := client.DialerFunc(func(ctx context.Context, _, addr string) (net.Conn, error) { return network.Dial(ctx, addr) })
+	f := newFleet(t, network, dial)
+	replicas := StartGuidedOn(t, network, dial).VirtualQuorum(network, fleetConf, 3000)
+	f.a = replicas[0]
+	slaves := replicas[1:]
+	f.b = Start(t, Setup{Conf: fleetConf + "brokerName=broker-b\ntimerMaxDelaySec=4000\n", Virtual: true, Network: network,
+		FS: vfs.NewMem(), Namesrv: dial})
 	f.a.CreateTopic("T", 1, 6)
 	f.b.Registrar.RegisterAll()
 	f.must("broker join", "name=broker-b grace=0s")
