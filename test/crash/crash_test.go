@@ -14,11 +14,12 @@ import (
 
 	"skylark/client"
 	"skylark/codec"
+	"skylark/internal/testkit/short"
 	"skylark/test/internal/rig"
 )
 
 // rounds of load, kill and restart; the killed directory is used again each time.
-const rounds = 4
+func rounds() int { return short.Pick(2, 4) }
 
 // The load of one round.
 const (
@@ -215,7 +216,7 @@ func TestKillUnderAsyncFlush(t *testing.T) { killRounds(t, pool, false) }
 func killRounds(t *testing.T, conf string, keeps bool) {
 	dir := t.TempDir()
 	a := newAcked()
-	for life := range rounds {
+	for life := range rounds() {
 		p := start(t, dir, conf)
 		a.load(t, p, life)
 	}

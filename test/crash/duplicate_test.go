@@ -106,7 +106,7 @@ func TestKillKeepsDuplicatesOut(t *testing.T) {
 		dir := t.TempDir()
 		conf := "duplicateSuppressionEnable=true\n" + more
 		u := &unanswered{acked: map[string]place{}}
-		for life := range rounds {
+		for life := range rounds() {
 			p := start(t, dir, conf)
 			c, err := p.dial()
 			require.NoError(t, err)

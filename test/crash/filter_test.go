@@ -83,7 +83,7 @@ func TestKillLosesNoFilteredMessage(t *testing.T) {
 			require.Contains(t, stored, text, "acknowledged and lost")
 		}
 	}
-	for life := range rounds {
+	for life := range rounds() {
 		p := start(t, dir, filterConf)
 		if life > 0 {
 			check(p)

@@ -111,7 +111,7 @@ func TestKillLosesNoPoppedMessage(t *testing.T) {
 		defer mu.Unlock()
 		return len(again) > 0
 	}
-	for life := range rounds {
+	for life := range rounds() {
 		p := start(t, dir, conf)
 		clear(again)
 		var wg sync.WaitGroup

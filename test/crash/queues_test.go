@@ -116,7 +116,7 @@ func TestKillKeepsInnerBatchesAndLightQueues(t *testing.T) {
 	dir := t.TempDir()
 	const conf = "enableLmq=true\nenableMultiDispatch=true\nmapperFileSizeBatchConsumeQueue=4600\n"
 	s := &storedBodies{in: map[string]map[string]bool{}}
-	for life := range rounds + 1 {
+	for life := range rounds() + 1 {
 		p := start(t, dir, conf)
 		cl := client.New(client.Options{CallTimeout: 20 * time.Second})
 		if life == 0 {
@@ -137,7 +137,7 @@ func TestKillKeepsInnerBatchesAndLightQueues(t *testing.T) {
 				}
 			}
 		}
-		if life == rounds {
+		if life == rounds() {
 			cl.Close()
 			p.stop(t)
 			break

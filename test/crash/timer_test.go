@@ -33,7 +33,7 @@ func TestKillLosesNoTimer(t *testing.T) {
 	dir := t.TempDir()
 	const conf = "timerRollWindowSlot=3\nmappedFileSizeTimerLog=4096\n"
 	a := newAcked()
-	for life := range rounds {
+	for life := range rounds() {
 		timerLoad(t, start(t, dir, conf), life, a)
 	}
 	p := start(t, dir, conf)

@@ -101,7 +101,7 @@ func TestKillSettlesTransactionsOnce(t *testing.T) {
 	const conf = "transactionTimeOut=1000\ntransactionCheckInterval=500\ntransactionCheckMax=1000\n"
 	o := &outcomes{committed: map[string]bool{}, rolledBack: map[string]bool{}}
 	o.cond = sync.NewCond(&o.mu)
-	for life := range rounds {
+	for life := range rounds() {
 		o.load(t, start(t, dir, conf), life)
 	}
 	p := start(t, dir, conf)
