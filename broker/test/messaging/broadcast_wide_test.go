@@ -11,6 +11,7 @@ import (
 	. "skylark/broker/internal/brokertest"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/testkit/short"
 )
 
 // beginElsewhere has the consumer begin a queue other than the one that the test watches.
@@ -32,7 +33,7 @@ func (c *slowJava) takeManyQueues() {
 }
 
 func TestBroadcasterWithManyQueuesGetsAllSinceItsStart(t *testing.T) {
-	for name, widen := range map[string]func(*slowJava){
+	ways := map[string]func(*slowJava){
 		"topics": func(c *slowJava) {
 			for i := range 260 {
 				c.b.CreateTopic(fmt.Sprint("U", i), 1, 6)
@@ -48,8 +49,9 @@ func TestBroadcasterWithManyQueuesGetsAllSinceItsStart(t *testing.T) {
 			}
 		},
 		"queues of the same topic": (*slowJava).takeManyQueues,
-	} {
-		for _, lite := range []bool{false, true} {
+	}
+	for name, widen := range ways {
+		for _, lite := range short.Turn(short.Round(name, ways), false, true) {
 			t.Run(fmt.Sprint(name, ", lite=", lite), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					c := newSlowJava(t, false)

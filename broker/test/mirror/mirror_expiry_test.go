@@ -10,13 +10,14 @@ import (
 	. "skylark/broker/internal/brokertest"
 	"skylark/codec"
 	"skylark/internal/shared/insight"
+	"skylark/internal/testkit/short"
 )
 
 const smallLogConf = "mappedFileSizeCommitLog=65536\n"
 
 func TestMirrorGoesOnAfterTheLogLimit(t *testing.T) {
-	for _, attributes := range []string{"", "+queue.type=BatchCQ", "+reserve.time=100"} {
-		for side, name := range []string{"source", "target"} {
+	for i, attributes := range []string{"", "+queue.type=BatchCQ", "+reserve.time=100"} {
+		for _, name := range short.Turn(i, "source", "target") {
 			t.Run(name+attributes, func(t *testing.T) {
 				TwoSites(t, smallLogConf, func(t *testing.T, source, target *Site) {
 					Permitted(t, source.CreateWithAttributes("A", attributes))
@@ -29,7 +30,7 @@ func TestMirrorGoesOnAfterTheLogLimit(t *testing.T) {
 					fail("old")
 					source.Commit("g", "A", 0, 1)
 					target.Mirror(source.Creation("A"))
-					s := []*Site{source, target}[side]
+					s := map[string]*Site{"source": source, "target": target}[name]
 					s.Overflow()
 					s.Instance = s.Kill()
 					Elapse(SettleTime)

@@ -13,6 +13,7 @@ import (
 	. "skylark/broker/internal/brokertest"
 	"skylark/codec"
 	"skylark/internal/shared/insight"
+	"skylark/internal/testkit/short"
 	"skylark/store"
 )
 
@@ -230,7 +231,7 @@ func TestNewMirrorSaysWhenItCannotCompare(t *testing.T) {
 
 // Mirrors come and go in both directions, while a group fails and reads messages on both sides.
 func TestMirrorsInTurnLoseNoRetry(t *testing.T) {
-	for seed := uint64(40); seed < 46; seed++ {
+	for seed := uint64(40); seed < short.Pick[uint64](42, 46); seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			TwoSites(t, smallLogConf, func(t *testing.T, a, b *Site) {
 				rnd, read := rand.New(rand.NewPCG(seed, 0)), map[string]bool{}

@@ -13,6 +13,7 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/shared/insight"
+	"skylark/internal/testkit/short"
 )
 
 func routedCreation(s *Site, topics ...string) insight.MirrorChange {
@@ -94,7 +95,7 @@ func TestSwitchKeepsAProducerGoingAndInOrder(t *testing.T) {
 }
 
 func TestSwitchOutlastsACrashAtAnyStep(t *testing.T) {
-	for after := time.Second; after < 3*time.Second; after += 200 * time.Millisecond {
+	for after := time.Second; after < 3*time.Second; after += short.Pick[time.Duration](600, 200) * time.Millisecond {
 		TwoSites(t, "", func(t *testing.T, source, target *Site) {
 			source.SendN("T", 0, 5)
 			target.Mirror(routedCreation(source))

@@ -12,6 +12,7 @@ import (
 	. "skylark/broker/internal/brokertest"
 	"skylark/codec"
 	"skylark/internal/ops"
+	"skylark/internal/testkit/short"
 )
 
 func (f *fleet) popTag(tag string) []Popped {
@@ -182,9 +183,11 @@ var waysToAsk = map[string]func(f *fleet, tag string){
 }
 
 func TestMessagesPassedOverAfterARestartCountOnceTheirMemberIsBack(t *testing.T) {
+	round := 0
 	// Members with the tags before work until the broker stops. Afterwards B passes over 20 messages of tag A.
 	f := func(name, before string, stop func(*fleet), wait time.Duration, next string, want int64) {
-		for way, ask := range waysToAsk {
+		round++
+		for way, ask := range short.Named(round, waysToAsk) {
 			t.Run(name+"/"+way, func(t *testing.T) {
 				twoBrokers(t, "", func(f *fleet) {
 					f.a.Commit("g", "T", 0, 0)

@@ -11,6 +11,7 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/ops"
+	"skylark/internal/testkit/short"
 )
 
 // leaveRetry has each kind of consumer of g fail the message "m" of T.
@@ -48,7 +49,7 @@ func (f *fleet) member(p *Peer, id string, model body.MessageModel, typ body.Con
 
 func TestRetriesOfAGroupThatBroadcastsBecomeDeadLetters(t *testing.T) {
 	for kind, fail := range leaveRetry {
-		for _, typ := range []body.ConsumeType{body.ConsumePassively, body.ConsumeActively} {
+		for _, typ := range short.Turn(short.Round(kind, leaveRetry), body.ConsumeActively, body.ConsumePassively) {
 			t.Run(kind+"/"+string(typ), func(t *testing.T) {
 				twoBrokers(t, "", func(f *fleet) {
 					fail(f)
@@ -96,7 +97,7 @@ func TestRetriesOfAGroupThatBroadcastsBecomeDeadLetters(t *testing.T) {
 
 func TestBroadcastingMemberTakesNoRetriesFromClusteringOnes(t *testing.T) {
 	retry := codec.RetryTopic("g") + " *"
-	for name, run := range map[string]func(f *fleet, broadcaster func()){
+	others := map[string]func(f *fleet, broadcaster func()){
 		"beside a push consumer": func(f *fleet, broadcaster func()) {
 			beatFor(15*time.Minute, f.member(f.a.Dial(), "push", body.Clustering, body.ConsumePassively, retry), broadcaster)
 		},
@@ -124,8 +125,9 @@ func TestBroadcastingMemberTakesNoRetriesFromClusteringOnes(t *testing.T) {
 			broadcaster()
 			Elapse(15 * time.Minute)
 		},
-	} {
-		for kind, fail := range leaveRetry {
+	}
+	for name, run := range others {
+		for kind, fail := range short.Named(short.Round(name, others), leaveRetry) {
 			t.Run(name+"/"+kind, func(t *testing.T) {
 				twoBrokers(t, "", func(f *fleet) {
 					fail(f)
@@ -429,7 +431,7 @@ func TestResetOfAParentPreviewsAndMovesItsLiteTopics(t *testing.T) {
 				for _, name := range []string{"a", "b"} {
 					f.a.MustSend("P", 0, codec.PropLiteTopic+"\x01"+name, "m")
 				}
-				Elapse(time.Hour)
+				Elapse(time.Minute)
 			}
 			a, b := codec.LiteQueue("P", "a"), codec.LiteQueue("P", "b")
 			f.a.Commit("g", a, 0, 3)
@@ -442,14 +444,14 @@ func TestResetOfAParentPreviewsAndMovesItsLiteTopics(t *testing.T) {
 				return ops.OffsetChange{Broker: "broker-a", LiteTopic: name, From: from, To: to,
 					Replayed: int64(max(from-to, 0)), Skipped: int64(max(to-from, 0))}
 			}
-			reset("to=90m onlyBack=true", 2, -1, change("a", 3, 2), change("b", 0, 0))
-			reset("to=150m", 1, 1, change("a", 2, 1), change("b", 0, 1))
+			reset("to=90s onlyBack=true", 2, -1, change("a", 3, 2), change("b", 0, 0))
+			reset("to=150s", 1, 1, change("a", 2, 1), change("b", 0, 1))
 			reset("to=latest", 3, 3, change("a", 1, 3), change("b", 1, 3))
 			reset("to=earliest", 0, 0, change("a", 3, 0), change("b", 3, 0))
-			reset("to=1m", 3, 3, change("a", 0, 3), change("b", 0, 3))
+			reset("to=1s", 3, 3, change("a", 0, 3), change("b", 0, 3))
 
 			f.a.Commit("g", "P", 0, 1) // it reads the parent as an ordinary topic too
-			reset("to=90m onlyBack=true", 2, 2, change("a", 3, 2), change("b", 3, 2), change("", 1, 1))
+			reset("to=90s onlyBack=true", 2, 2, change("a", 3, 2), change("b", 3, 2), change("", 1, 1))
 			require.EqualValues(f, 1, f.a.OffsetOfGroup("g", "P", 0))
 			reset("to=latest", 3, 3, change("a", 2, 3), change("b", 2, 3), change("", 1, 6))
 			require.EqualValues(f, 6, f.a.OffsetOfGroup("g", "P", 0))

@@ -17,6 +17,7 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/testkit/short"
 	"skylark/internal/vfs"
 )
 
@@ -264,7 +265,7 @@ func TestStoppedBroadcasterBeginsNewQueuesAtTheirFirstMessages(t *testing.T) {
 		changes[name] = func(f *fleet) **Instance { spread(f); return &f.b }
 	}
 	for name, change := range changes {
-		for _, kind := range []body.ConsumeType{body.ConsumePassively, body.ConsumeActively} {
+		for _, kind := range short.Turn(short.Round(name, changes), body.ConsumePassively, body.ConsumeActively) {
 			t.Run(fmt.Sprint(name, ", ", kind), func(t *testing.T) {
 				twoBrokers(t, "", func(f *fleet) {
 					for _, id := range []string{"c", "unlisted", "inherited"} {

@@ -13,6 +13,7 @@ import (
 	"skylark/codec/body"
 	"skylark/internal/ops"
 	"skylark/internal/shared/insight"
+	"skylark/internal/testkit/short"
 )
 
 const retireSoon = "name=broker-a grace=0s wait=5s "
@@ -227,8 +228,10 @@ func TestNoQueueIsTakenFromAConsumerThatPicksItsOwn(t *testing.T) {
 				{Topic: "T", BrokerName: "broker-a", QueueID: id}: {CommitOffset: at}})
 		}
 	}
+	round, commands := 0, map[string]string{"broker retire": retireSoon, "topic update": shrinkToOne}
 	check := func(name, refusal string, consume func(*fleet)) {
-		for command, args := range map[string]string{"broker retire": retireSoon, "topic update": shrinkToOne} {
+		round++
+		for command, args := range short.Named(round, commands) {
 			t.Run(name+", "+command, func(t *testing.T) {
 				threeMessages(t, func(f *fleet) {
 					f.a.Commit("g", "T", 1, 3)

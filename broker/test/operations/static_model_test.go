@@ -19,6 +19,7 @@ import (
 	. "skylark/broker/internal/brokertest"
 	"skylark/client"
 	"skylark/codec"
+	"skylark/internal/testkit/short"
 	"skylark/internal/vfs"
 	"skylark/reactor/mem"
 )
@@ -62,7 +63,7 @@ type staticModel struct {
 func TestSequencesOfStaticMoves(t *testing.T) {
 	seeds := uint64(300)
 	if testing.Short() || RaceEnabled {
-		seeds = 10
+		seeds = short.Pick[uint64](4, 10)
 	}
 	for seed := range seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

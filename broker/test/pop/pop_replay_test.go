@@ -15,6 +15,7 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/shared/tablesync"
+	"skylark/internal/testkit/short"
 	"skylark/internal/vfs"
 )
 
@@ -118,7 +119,7 @@ func TestPopsReplayAQueueThatWasNotUsedLately(t *testing.T) {
 	}
 	for way, goBack := range waysBack {
 		for pause, after := range pauses {
-			for _, scope := range []string{"queue", "key"} {
+			for _, scope := range short.Turn(short.Round(way, waysBack)+short.Round(pause, pauses), "queue", "key") {
 				for _, open := range []int{0, 1} {
 					if way == "commit of a tool" && open > 0 { // a commit of the same offset is no move
 						continue

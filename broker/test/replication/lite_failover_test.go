@@ -18,6 +18,7 @@ import (
 	"skylark/codec/body"
 	"skylark/config"
 	"skylark/internal/testkit/grpcclient"
+	"skylark/internal/testkit/short"
 	"skylark/internal/testkit/testconf"
 	"skylark/proxy"
 	"skylark/reactor/engines"
@@ -77,7 +78,7 @@ var masterChanges = map[string]func(*testing.T) (*Instance, func() *Instance){
 // Clients repeat their subscriptions only every 30 s.
 func TestLiteSubscriptionsOutlastTheirMaster(t *testing.T) {
 	for name, start := range masterChanges {
-		for _, wildcard := range []bool{false, true} {
+		for _, wildcard := range short.Turn(short.Round(name, masterChanges), false, true) {
 			t.Run(fmt.Sprint(name, "/", wildcard), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					b, change := start(t)

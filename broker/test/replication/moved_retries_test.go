@@ -80,8 +80,12 @@ func eachRetryMove(t *testing.T, retries int, test func(t *testing.T, q *virtual
 		cd.MessageModel = body.Broadcasting
 		b.Beat("all", cd)
 	}
-	for name, move := range map[string]retryMove{"push to pop": {pull, pop, pops}, "pop to push": {pop, pull, pushes},
-		"push to broadcast": {pull, dead, broadcasts}, "pop to broadcast": {pop, dead, broadcasts}} {
+	moves := map[string]retryMove{"push to pop": {pull, pop, pops}, "pop to push": {pop, pull, pushes},
+		"push to broadcast": {pull, dead, broadcasts}}
+	if !testing.Short() { // the others already have its source and its destination
+		moves["pop to broadcast"] = retryMove{pop, dead, broadcasts}
+	}
+	for name, move := range moves {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				q := startVirtualQuorum(t, "")
