@@ -13,7 +13,6 @@ import (
 	"skylark/broker/internal/tablefile"
 	"skylark/broker/internal/tasks"
 	"skylark/broker/schedule"
-	"skylark/config"
 	"skylark/internal/chans"
 	"skylark/internal/shared/storeconf"
 	"skylark/internal/vfs"
@@ -74,7 +73,7 @@ func (b *Broker) openStore(crashed bool) error {
 func (b *Broker) storeOptions() store.Options {
 	c := b.o.Config.Store()
 	o, own := storeconf.Options(c), b.o.Config.Own()
-	o.TransientStorePoolEnable, o.ConfirmedOnly = transientStorePoolEnable(b.o.Config.Snapshot()),
+	o.TransientStorePoolEnable, o.ConfirmedOnly = storeconf.UsesPool(b.o.Config.Snapshot()),
 		b.o.Config.Broker().EnableControllerMode
 	o.FewQueues = own.MaxMappedQueues
 	o.LogMaxBytes, o.DeleteAtAnyHour = own.CommitLogMaxBytes, own.DeleteAtAnyHour
@@ -117,10 +116,4 @@ func (b *Broker) storeOptions() store.Options {
 		return math.MaxInt32
 	}
 	return o
-}
-
-// transientStorePoolEnable tells whether the pool is in effect (Java 5 DefaultMessageStore.isTransientStorePoolEnable): on
-// a master, with either kind of flush, and in controller mode, where the role changes.
-func transientStorePoolEnable(c *config.Snapshot) bool {
-	return c.Store.TransientStorePoolEnable && (c.Broker.EnableControllerMode || c.Store.BrokerRole != config.Slave)
 }

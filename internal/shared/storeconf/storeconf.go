@@ -90,3 +90,9 @@ func keepZero[T int | time.Duration](v T) T {
 func Hours(n int64) time.Duration {
 	return time.Duration(min(n, int64(math.MaxInt64/time.Hour))) * time.Hour
 }
+
+// UsesPool tells whether the transient store pool is in effect (Java 5 DefaultMessageStore.isTransientStorePoolEnable):
+// on a master, with either kind of flush, and in controller mode, where the role changes.
+func UsesPool(c *config.Snapshot) bool {
+	return c.Store.TransientStorePoolEnable && (c.Broker.EnableControllerMode || c.Store.BrokerRole != config.Slave)
+}

@@ -1,4 +1,4 @@
-package broker
+package storeconf
 
 import (
 	"testing"
@@ -12,7 +12,7 @@ import (
 func TestTransientStorePoolCondition(t *testing.T) {
 	f := func(enable, controller bool, role config.BrokerRole, want bool) {
 		t.Helper()
-		require.Equal(t, want, transientStorePoolEnable(&config.Snapshot{
+		require.Equal(t, want, UsesPool(&config.Snapshot{
 			Store:  &config.MessageStoreConfig{TransientStorePoolEnable: enable, BrokerRole: role},
 			Broker: &config.BrokerConfig{EnableControllerMode: controller}}))
 	}
