@@ -70,7 +70,11 @@ func (svc *Service) updateAbsence(since int64) {
 		svc.stopAwaitingEveryone()
 	}
 	open := svc.o.Stale.AwaitedSince(stale.Everyone)
-	if since == 0 || open == 0 && !svc.hasMessagesBefore(since) { // then all its topics are new
+	if since == 0 {
+		return
+	} else if open == 0 && !svc.hasMessagesBefore(since) { // all its topics are new, so each broker is asked about them again
+		svc.brokers = nil
+		svc.o.Stale.NoteAsked(nil, since)
 		return
 	}
 	a := &absence{min(since, cmp.Or(open, since)), now, now.Add(newFor), map[string]bool{}}
