@@ -6,6 +6,7 @@ import (
 	"skylark/broker/broadcast"
 	"skylark/broker/conn"
 	"skylark/broker/internal/refusal"
+	"skylark/broker/internal/stale"
 	"skylark/broker/lock"
 	"skylark/broker/topic"
 	"skylark/codec"
@@ -140,12 +141,36 @@ func (svc *Service) noteBroadcaster(reg *conn.Registration) {
 	for _, name := range topics {
 		if t := svc.o.Topics.Get(name); t != nil {
 			e := svc.o.Roster.Note(insight.Reader{Group: reg.Group, Topic: t.Name, Client: reg.Client.ID}, nil, svc.o.Self.IsSlave())
-			isNew = isNew || e != nil && !e.Confirmed()
+			if e != nil && !e.Confirmed() {
+				isNew = true
+				svc.noteUnpulled(reg, t)
+			}
 		}
 	}
 	if isNew {
+		svc.o.Stale.Save()
 		svc.o.Roster.Save()
 	}
+}
+
+// noteUnpulled keeps the start of a new pull consumer for its next run. Java's may take its queues only 20 s after its
+// heartbeat, and stores no offset before it has got a message.
+func (svc *Service) noteUnpulled(reg *conn.Registration, t *topic.Topic) {
+	if reg.Type != body.ConsumeActively || !startsAtEnd(reg.From) || len(reg.Subscription) == 0 ||
+		len(reg.Client.ID) > stale.MaxClientIDBytes || svc.o.Self.IsSlave() {
+		return
+	}
+	svc.o.Stale.AddIdle(reg.Client.LastUpdate, func(yield func(stale.Reader) bool) {
+		for id := range min(t.Config.ReadQueueNums, broadcast.MaxQueues) {
+			if !yield(stale.Reader{Group: reg.Group, ClientID: reg.Client.ID, Topic: t.Name, QueueID: id}) {
+				return
+			}
+		}
+	})
+}
+
+func startsAtEnd(from body.ConsumeFromWhere) bool {
+	return from == body.FromLastOffset || from == body.FromLastOffsetMinWhenBoot || from == body.FromMaxOffset
 }
 
 func cloneSubscription(sd *body.SubscriptionData) *body.SubscriptionData {
@@ -233,13 +258,8 @@ func (svc *Service) noteBroadcastStart(cl conn.Client, cd *body.ConsumerData) {
 		return
 	}
 	ExpectBroadcast(cl.Conn)
-	switch cd.ConsumeFromWhere {
-	case body.FromLastOffset, body.FromLastOffsetMinWhenBoot, body.FromMaxOffset:
-	default:
-		return
-	}
 	st, ok := cl.Conn.Context().(*Session)
-	if !ok {
+	if !ok || !startsAtEnd(cd.ConsumeFromWhere) {
 		return
 	}
 	added := st.broadcasts(cd.GroupName)

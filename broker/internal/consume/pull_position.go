@@ -160,8 +160,8 @@ func (q *Pull) resumeIdle(since, firstPullAt int64) (_ int64, outcome pullOutcom
 	case r.ClientID == "" && q.Millis-firstPullAt < clients.HeartbeatWaitMillis:
 		_, outcome = q.refuse(codec.RespSubscriptionNotExist, awaitsHeartbeat, 0)
 		return since, outcome, true
-	case earlier != 0:
-		since = min(since, earlier)
+	case earlier != 0 && earlier <= since:
+		since = earlier
 	case !q.MayWait:
 		return since, pullWouldWait, true
 	case r.ClientID == "": // it may be any of them

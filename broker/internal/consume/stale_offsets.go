@@ -25,7 +25,7 @@ const seekMillis = 1000
 const maxFetchedAhead = 10_000
 
 // maxClientIDBytes bounds what is kept of a forwarded pull.
-const maxClientIDBytes = 512
+const maxClientIDBytes = stale.MaxClientIDBytes
 
 // NoteDeletions records where the consumers of some topics stand. It is called before their queues and offsets go.
 func (svc *Service) NoteDeletions(topics []string) {

@@ -15,6 +15,8 @@ const (
 	idlePrefix = broadcasters + "-idle "
 	// maxIdle bounds these entries. Beyond it, the oldest is forgotten.
 	maxIdle = 1 << 14
+	// MaxClientIDBytes bounds the client id of a Reader.
+	MaxClientIDBytes = 512
 )
 
 // Reader is a broadcasting consumer in one queue.
