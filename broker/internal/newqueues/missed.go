@@ -2,7 +2,6 @@ package newqueues
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 
 	"skylark/client"
@@ -22,14 +21,24 @@ func (svc *Service) noteAsked(topicCame, returned bool) {
 	if returned && a != nil && (since == 0 || a.since < since) {
 		since = a.since
 	}
-	topicWaits := slices.Contains(slices.Collect(maps.Values(svc.answered)), false)
 	done := slices.DeleteFunc(slices.Clone(svc.brokers), func(name string) bool {
-		return topicWaits || a != nil && !a.answered[name] || slices.Contains(svc.behind, name)
+		return svc.topicAwaits(name) || a != nil && !a.answered[name] || slices.Contains(svc.behind, name)
 	})
 	if !svc.o.Self.IsSlave() {
 		svc.o.Stale.NoteAsked(done, since)
 		svc.o.Stale.Save()
 	}
+}
+
+// topicAwaits reports whether a broker may have yet to answer about some topic. Another one's silence must not count, or it
+// would be asked again at each restart, and the groups that have just begun there would get the whole history here.
+func (svc *Service) topicAwaits(broker string) bool {
+	for name, done := range svc.answered {
+		if awaited := svc.awaited[name]; !done && (awaited == nil || slices.Contains(awaited, broker)) {
+			return true
+		}
+	}
+	return false
 }
 
 // reopenQuestions has brokers that are back asked what they have missed.
