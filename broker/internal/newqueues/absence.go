@@ -72,7 +72,7 @@ func (svc *Service) updateAbsence(since int64) {
 	open := svc.o.Stale.AwaitedSince(stale.Everyone)
 	if since == 0 {
 		return
-	} else if open == 0 && !svc.hasMessagesBefore(since) { // all its topics are new, so each broker is asked about them again
+	} else if open == 0 && !svc.hasMessagesBefore(since) { // its topics are all new, so it asks about them again
 		svc.brokers = nil
 		svc.o.Stale.NoteAsked(nil, since)
 		return

@@ -17,7 +17,8 @@ func TestLiteBroadcasterThatStopsBeforeItsFirstPullMissesNothing(t *testing.T) {
 		f.a.MustSend("T", 1, "", "old")
 		Elapse(3 * time.Minute)
 		p, data := f.a.Dial(), Consumer(f, "all", time.Now().UnixMilli(), "T *")
-		data.MessageModel, data.ConsumeType, data.ConsumeFromWhere = body.Broadcasting, body.ConsumeActively, body.FromLastOffset
+		data.MessageModel, data.ConsumeType = body.Broadcasting, body.ConsumeActively
+		data.ConsumeFromWhere = body.FromLastOffset
 		p.Beat("c", data)
 		Elapse(time.Second)
 		f.a.MustSend("T", 1, "", "while it runs")
