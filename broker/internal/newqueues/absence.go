@@ -32,6 +32,14 @@ type absence struct {
 	ended    time.Time
 	expires  time.Time       // no broker is asked after it
 	answered map[string]bool // has each other broker that was listed since
+	heard    map[string]bool // the brokers that have answered at all
+	oldTopic bool            // else every topic is younger, and OwedFrom has no use for stale.Everyone
+}
+
+// awaits reports whether a broker must be asked again after a restart. Without old topics one answer is enough, because a
+// restart asks about the new ones anyway.
+func (a *absence) awaits(broker string) bool {
+	return a != nil && !a.answered[broker] && (a.oldTopic || !a.heard[broker])
 }
 
 // Returned is told that consumers can find this broker, and may have been unable to since a time in ms. It does not wait.
@@ -72,12 +80,9 @@ func (svc *Service) updateAbsence(since int64) {
 	open := svc.o.Stale.AwaitedSince(stale.Everyone)
 	if since == 0 {
 		return
-	} else if open == 0 && !svc.hasMessagesBefore(since) { // its topics are all new, so it asks about them again
-		svc.brokers = nil
-		svc.o.Stale.NoteAsked(nil, since)
-		return
 	}
-	a := &absence{min(since, cmp.Or(open, since)), now, now.Add(newFor), map[string]bool{}}
+	a := &absence{since: min(since, cmp.Or(open, since)), ended: now, expires: now.Add(newFor), answered: map[string]bool{},
+		heard: map[string]bool{}, oldTopic: open != 0 || svc.hasMessagesBefore(since)}
 	if last := svc.absence; last != nil && open != 0 {
 		a.since, a.expires = min(a.since, last.since), last.expires
 	}
@@ -103,7 +108,7 @@ func (svc *Service) isSettled() bool { return svc.o.Clock.Now().Sub(svc.absence.
 
 // awaitEveryone goes back a minute at most, so that a name server's long outage gives new groups no long history.
 func (svc *Service) awaitEveryone() {
-	if !svc.isSettled() {
+	if svc.absence.oldTopic && !svc.isSettled() {
 		svc.await(max(svc.absence.since, svc.o.Clock.Millis()-time.Minute.Milliseconds()), stale.Everyone)
 	}
 }
@@ -128,7 +133,8 @@ func (svc *Service) askAfterAbsence(brokers map[string]*body.BrokerData) (failur
 		}
 		svc.awaitEveryone()
 		err := svc.awaitGroupsOf(bestAddr(d), a.since)
-		if a.answered[name] = settled && (err == nil || client.IsResponse(err, codec.RespNoPermission)); err != nil {
+		ok := err == nil || client.IsResponse(err, codec.RespNoPermission)
+		if a.answered[name], a.heard[name] = settled && ok, a.heard[name] || ok; err != nil {
 			failure = fmt.Errorf("%s: %w", name, err)
 		}
 	}

@@ -22,7 +22,7 @@ func (svc *Service) noteAsked(topicCame, returned bool) {
 		since = a.since
 	}
 	done := slices.DeleteFunc(slices.Clone(svc.brokers), func(name string) bool {
-		return svc.topicAwaits(name) || a != nil && !a.answered[name] || slices.Contains(svc.behind, name)
+		return svc.topicAwaits(name) || a.awaits(name) || slices.Contains(svc.behind, name)
 	})
 	if !svc.o.Self.IsSlave() {
 		svc.o.Stale.NoteAsked(done, since)

@@ -34,6 +34,19 @@ func TestGroupThatBeginsWhileAnEmptyBrokerIsAwayMissesNothingThere(t *testing.T)
 	}
 }
 
+func TestRunningGroupMissesNothingOfAnEmptyBrokerThatHasJustReturned(t *testing.T) {
+	withEmptyTopic(t, func(f *fleet) {
+		absences["restart"](f, func() { f.beginOnA("pops") })
+		Elapse(time.Second)
+		f.b.SendN("T", 0, 3)
+		require.Equal(f, []string{"m0", "m1", "m2"}, beginPopping(f, "pops", 0))
+		Elapse(20 * time.Second)
+		f.beginOnA("slow") // with a route from before the return
+		Elapse(time.Minute)
+		require.Equal(f, []string{"m0", "m1", "m2"}, beginPopping(f, "slow", 0))
+	})
+}
+
 func TestStoppedGroupMissesNothingOfAnEmptyBrokerAfterOutagesThatOverlapForHours(t *testing.T) {
 	withEmptyTopic(t, func(f *fleet) {
 		absences["restart"](f, func() { f.beginOnA("pops"); f.a.HangUpAndStop() })
