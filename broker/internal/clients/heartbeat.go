@@ -157,16 +157,10 @@ func (svc *Service) noteBroadcaster(reg *conn.Registration) {
 // heartbeat, and stores no offset before it has got a message.
 func (svc *Service) noteUnpulled(reg *conn.Registration, t *topic.Topic) {
 	if reg.Type != body.ConsumeActively || !startsAtEnd(reg.From) || len(reg.Subscription) == 0 ||
-		len(reg.Client.ID) > stale.MaxClientIDBytes || svc.o.Self.IsSlave() {
+		len(reg.Client.ID) > stale.MaxClientIDBytes || svc.o.OweTopic == nil {
 		return
 	}
-	svc.o.Stale.AddIdle(reg.Client.LastUpdate, func(yield func(stale.Reader) bool) {
-		for id := range min(t.Config.ReadQueueNums, broadcast.MaxQueues) {
-			if !yield(stale.Reader{Group: reg.Group, ClientID: reg.Client.ID, Topic: t.Name, QueueID: id}) {
-				return
-			}
-		}
-	})
+	svc.o.OweTopic(insight.Reader{Group: reg.Group, Topic: t.Name, Client: reg.Client.ID}, reg.Client.LastUpdate)
 }
 
 func startsAtEnd(from body.ConsumeFromWhere) bool {

@@ -23,6 +23,7 @@ import (
 	"skylark/config"
 	"skylark/internal/clock"
 	"skylark/internal/linger"
+	"skylark/internal/shared/insight"
 	"skylark/reactor"
 )
 
@@ -54,6 +55,8 @@ type Options struct {
 	DropPolls func(connID uint64)
 	// GreetBroadcaster hears of the heartbeats that a master gets from broadcasting members. It may be nil.
 	GreetBroadcaster func(group, clientID string)
+	// OweTopic records that a broadcasting consumer has got nothing of a topic since a time in ms. It may be nil.
+	OweTopic func(r insight.Reader, since int64)
 	// WakePulls ends a member's long polls that wait with other filters for the topics of subs. It may be nil.
 	WakePulls func(c reactor.Conn, group string, subs []*conn.Subscription)
 }

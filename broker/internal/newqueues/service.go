@@ -238,6 +238,7 @@ func (svc *Service) Adding(name string, ids []int32) {
 	if len(ids) > 0 {
 		svc.owe(svc.o.Roster.List(name), ids, svc.o.Clock.Millis())
 		svc.awaitInHidden(name, ids)
+		svc.o.Stale.Save()
 	}
 }
 
@@ -260,6 +261,16 @@ func (svc *Service) awaitInHidden(name string, ids []int32) {
 	svc.await(since, list...)
 }
 
+// OweTopic records that a broadcasting consumer has got nothing from a topic's queues on this master since a time in ms.
+// The caller saves the table.
+func (svc *Service) OweTopic(r insight.Reader, since int64) {
+	_, ids := svc.ownQueues(r.Topic)
+	if static := svc.o.Statics.Get(r.Topic); static != nil && !svc.o.Self.IsSlave() {
+		ids = slices.Collect(maps.Keys(static.HostedQueues)) // also those that have moved here
+	}
+	svc.owe([]insight.Reader{r}, ids, since)
+}
+
 // owe records that the broadcasting consumers among some readers have got nothing from some queues since a time in ms.
 func (svc *Service) owe(readers []insight.Reader, ids []int32, since int64) {
 	if readers = slices.DeleteFunc(readers, func(r insight.Reader) bool { return r.Client == "" }); len(readers) == 0 {
@@ -274,7 +285,6 @@ func (svc *Service) owe(readers []insight.Reader, ids []int32, since int64) {
 			}
 		}
 	})
-	svc.o.Stale.Save()
 }
 
 // Range returns the queue ids from one up to, but without, another.

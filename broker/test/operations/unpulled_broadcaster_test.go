@@ -7,13 +7,28 @@ import (
 	"github.com/stretchr/testify/require"
 
 	. "skylark/broker/internal/brokertest"
+	"skylark/codec"
 	"skylark/codec/body"
 )
 
 // Java's lite pull consumer often takes its queues only 20 s after its start and its first heartbeat.
 func TestLiteBroadcasterThatStopsBeforeItsFirstPullMissesNothing(t *testing.T) {
+	for name, create := range map[string]func(*fleet){
+		"plain": func(f *fleet) { f.a.CreateTopic("T", 2, 6) },
+		"static": func(f *fleet) { // its only queue here is the logical queue 1
+			Permitted(f, f.a.Do(StaticRequest(f.T, "T", 1, 1, func(_ *codec.CreateTopicRequestHeader,
+				d *body.TopicQueueMappingDetail) {
+				d.TotalQueues, d.HostedQueues = 2, map[int32][]body.LogicQueueMappingItem{1: d.HostedQueues[0]}
+			})))
+		},
+	} {
+		t.Run(name, func(t *testing.T) { stopBeforeTheFirstPull(t, create) })
+	}
+}
+
+func stopBeforeTheFirstPull(t *testing.T, create func(*fleet)) {
 	twoBrokers(t, "", func(f *fleet) {
-		f.a.CreateTopic("T", 2, 6)
+		create(f)
 		f.a.MustSend("T", 1, "", "old")
 		Elapse(3 * time.Minute)
 		p, data := f.a.Dial(), Consumer(f, "all", time.Now().UnixMilli(), "T *")
