@@ -51,13 +51,22 @@ func (s *system) addMaster(name string, serve func(*client.Conn, *codec.Command)
 	s.addMasterOf("DefaultCluster", name, serve)
 }
 
+// addMasterOf has serve answer the proxy. It does not see the real brokers, which ask for a newcomer's offsets at any time.
 func (s *system) addMasterOf(cluster, name string, serve func(*client.Conn, *codec.Command) *codec.Command) {
+	handler := func(c *client.Conn, req *codec.Command) *codec.Command {
+		if req.Code != codec.ReqGetAllConsumerOffset {
+			return serve(c, req)
+		}
+		resp := codec.NewResponse(req, codec.RespSuccess, "")
+		resp.Body = []byte(`{"offsetTable":{}}`)
+		return resp
+	}
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(s, err)
 	s.Cleanup(func() { _ = l.Close() })
 	go func() {
 		for nc, err := l.Accept(); err == nil; nc, err = l.Accept() {
-			client.NewConn(nc, client.Options{Handler: serve})
+			client.NewConn(nc, client.Options{Handler: handler})
 		}
 	}()
 	s.registerMaster(cluster, name, l.Addr().String())
@@ -110,6 +119,7 @@ func TestPollsAtAHungMasterEndWithoutMessages(t *testing.T) {
 	t.Parallel()
 	s := newSystem(t, "")
 	arrived, p := s.addHungBroker("b"), s.addProxy("")
+	s.addTopic("a", "New", "MIXED") // makes a ask b, which must not count as a poll
 	conn, err := s.admin.Conn(t.Context(), p.RemotingAddr())
 	require.NoError(t, err)
 	const wait = 600_000
