@@ -3,15 +3,12 @@ package clients
 import (
 	"strings"
 
-	"skylark/broker/broadcast"
 	"skylark/broker/conn"
 	"skylark/broker/internal/refusal"
-	"skylark/broker/internal/stale"
 	"skylark/broker/lock"
 	"skylark/broker/topic"
 	"skylark/codec"
 	"skylark/codec/body"
-	"skylark/internal/shared/insight"
 	"skylark/reactor"
 )
 
@@ -118,55 +115,6 @@ func (svc *Service) isNewFilter(c reactor.Conn, group string, sub *conn.Subscrip
 	return old == nil || !old.SameFilter(sub)
 }
 
-// noteBroadcaster puts a broadcasting consumer on the roster, and holds recent resets for it. It may stop before it pulls,
-// or pull from another replica.
-func (svc *Service) noteBroadcaster(reg *conn.Registration) {
-	if reg.Model != body.Broadcasting {
-		return
-	}
-	if svc.o.GreetBroadcaster != nil && !svc.o.Self.IsSlave() {
-		svc.o.GreetBroadcaster(reg.Group, reg.Client.ID)
-	}
-	if s := SessionOf(reg.Client.Conn); s != nil {
-		svc.o.Roster.Name(&s.Unnamed, reg.Group, reg.Client.ID, svc.o.Self.IsSlave())
-	}
-	var topics []string
-	for _, sub := range reg.Subscription {
-		topics = append(topics, sub.Data.Topic)
-	}
-	if len(topics) == 0 && !reg.WithoutSub && reg.Type == body.ConsumeActively { // it may have pulled on an earlier connection
-		topics = svc.o.Roster.Unnamed(reg.Group)
-	}
-	isNew := false
-	for _, name := range topics {
-		if t := svc.o.Topics.Get(name); t != nil {
-			e := svc.o.Roster.Note(insight.Reader{Group: reg.Group, Topic: t.Name, Client: reg.Client.ID}, nil, svc.o.Self.IsSlave())
-			if e != nil && !e.Confirmed() {
-				isNew = true
-				svc.noteUnpulled(reg, t)
-			}
-		}
-	}
-	if isNew {
-		svc.o.Stale.Save()
-		svc.o.Roster.Save()
-	}
-}
-
-// noteUnpulled keeps the start of a new pull consumer for its next run. Java's may take its queues only 20 s after its
-// heartbeat, and stores no offset before it has got a message.
-func (svc *Service) noteUnpulled(reg *conn.Registration, t *topic.Topic) {
-	if reg.Type != body.ConsumeActively || !startsAtEnd(reg.From) || len(reg.Subscription) == 0 ||
-		len(reg.Client.ID) > stale.MaxClientIDBytes || svc.o.OweTopic == nil {
-		return
-	}
-	svc.o.OweTopic(insight.Reader{Group: reg.Group, Topic: t.Name, Client: reg.Client.ID}, reg.Client.LastUpdate)
-}
-
-func startsAtEnd(from body.ConsumeFromWhere) bool {
-	return from == body.FromLastOffset || from == body.FromLastOffsetMinWhenBoot || from == body.FromMaxOffset
-}
-
 func cloneSubscription(sd *body.SubscriptionData) *body.SubscriptionData {
 	c := *sd
 	c.Topic, c.SubString = strings.Clone(sd.Topic), strings.Clone(sd.SubString)
@@ -242,50 +190,6 @@ func (svc *Service) subscribed(groupName string, subs []*conn.Subscription) {
 	}
 	if err := svc.o.Filters.Register(groupName, list); err != nil {
 		svc.o.Log.Error("SQL92 subscription not registered", "group", groupName, "error", err)
-	}
-}
-
-// noteBroadcastStart records the queue ends at which a new broadcasting consumer starts. It runs before the consumer is
-// registered.
-func (svc *Service) noteBroadcastStart(cl conn.Client, cd *body.ConsumerData) {
-	if cd.MessageModel != body.Broadcasting {
-		return
-	}
-	ExpectBroadcast(cl.Conn)
-	st, ok := cl.Conn.Context().(*Session)
-	if !ok || !startsAtEnd(cd.ConsumeFromWhere) {
-		return
-	}
-	added := st.broadcasts(cd.GroupName)
-	for _, sd := range cd.SubscriptionDataSet {
-		if sd == nil || svc.o.Self.IsSlave() { // the client reads the new queues at the master
-			continue
-		}
-		when := subscribed{millis: cl.LastUpdate, pushes: cd.ConsumeType == body.ConsumePassively, added: added}
-		if t := svc.o.Topics.Get(sd.Topic); t != nil {
-			when.queues = t.Config.ReadQueueNums
-		}
-		st.noteBroadcast(cd.GroupName, sd.Topic, when)
-	}
-	if cg := svc.members.Get(cd.GroupName); cg != nil && cg.Has(cl.Conn) {
-		return
-	}
-	begin := st.Begin.Load()
-	if begin == nil || cd.ConsumeType != body.ConsumePassively {
-		return
-	}
-	group := strings.Clone(cd.GroupName) // a piece of the request's text
-	for _, sd := range cd.SubscriptionDataSet {
-		if sd == nil || codec.IsRetryTopic(sd.Topic) {
-			continue
-		}
-		t := svc.o.Topics.Get(sd.Topic)
-		if t == nil {
-			continue
-		}
-		for id := range min(t.Config.ReadQueueNums, broadcast.MaxQueues) {
-			begin.Note(group, t.Name, id, max(svc.o.MaxOffset(t.Name, id), 0))
-		}
 	}
 }
 

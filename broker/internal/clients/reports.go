@@ -89,9 +89,13 @@ func (svc *Service) readReport(info *body.ConsumerRunningInfo, asked Question, s
 	} else if from == string(body.FromLastOffset) && model == string(body.Broadcasting) && len(info.SubscriptionSet) > 0 {
 		r.Subscribed = max(created, version)
 	}
-	r.LacksFile = svc.lacksFile(info, asked)
+	hasOffset := false
 	for mq, q := range info.MQTable {
-		if mq.Topic != asked.Topic || q == nil || q.Dropped || !svc.isHere(mq) {
+		if mq.Topic != asked.Topic || q == nil || q.Dropped {
+			continue
+		}
+		hasOffset = hasOffset || q.CommitOffset >= 0
+		if r.LacksFile = !hasOffset && (r.LacksFile || svc.mustHaveRead(asked, mq)); !svc.isHere(mq) {
 			continue
 		}
 		if mq.QueueID == asked.QueueID && q.LastPullTimestamp > 0 {
@@ -115,19 +119,14 @@ func (svc *Service) isHere(mq body.MessageQueue) bool {
 		strings.HasPrefix(mq.BrokerName, codec.LogicalQueueBrokerPrefix)
 }
 
-// lacksFile finds nothing in a report that has only new queues, as while the topic's other brokers are down.
-func (svc *Service) lacksFile(info *body.ConsumerRunningInfo, asked Question) (lacks bool) {
+// mustHaveRead reports whether an earlier run with the same client id would have left an offset in a queue.
+func (svc *Service) mustHaveRead(asked Question, mq body.MessageQueue) bool {
 	id := SessionOf(asked.Conn).ClientID.Load()
-	for mq, q := range info.MQTable {
-		if mq.Topic != asked.Topic || q == nil || q.Dropped {
-			continue
-		} else if q.CommitOffset >= 0 || id == nil {
-			return false
-		}
-		lacks = lacks || !svc.isHere(mq) ||
-			svc.o.Stale.IdleSince(stale.Reader{Group: asked.Group, ClientID: *id, Topic: mq.Topic, QueueID: mq.QueueID}) == 0
+	if id == nil {
+		return false
 	}
-	return lacks
+	r := stale.Reader{Group: asked.Group, ClientID: *id, Topic: mq.Topic, QueueID: mq.QueueID}
+	return svc.o.Stale.IdleSince(r.BeforeTopic()) == 0 && (!svc.isHere(mq) || svc.o.Stale.IdleSince(r) == 0)
 }
 
 func retryLimitOf(info *body.ConsumerRunningInfo) *int32 {

@@ -176,8 +176,9 @@ func (q *Pull) beginBroadcast(starts *clients.Starts, members *conn.Consumers) (
 
 // noteBegun ends the checks of a consumer's start in a queue. It waits if the queue was added while the consumer was away.
 func (svc *Service) noteBegun(starts *clients.Starts, starter string, r stale.Reader) {
-	if starts.Begun(starter, r.Topic, r.QueueID); svc.o.Stale.IdleSince(r) != 0 && !svc.o.Self.IsSlave() {
-		svc.o.Stale.SetIdle(r, 0)
+	if starts.Begun(starter, r.Topic, r.QueueID); !svc.o.Self.IsSlave() {
+		svc.o.Stale.ClearIdle(r)
+		svc.o.Stale.ClearIdle(r.BeforeTopic())
 	}
 }
 
@@ -204,7 +205,7 @@ func (q *Pull) beginStatic() (outcome pullOutcome, done bool) {
 		pull.AtEnd = clients.SessionOf(q.Conn).AtEnd(queue.Topic, id, end)
 	}
 	reader := q.reader()
-	if !q.MayWait && svc.o.Stale.IdleSince(reader) != 0 {
+	if !q.MayWait && cmp.Or(svc.o.Stale.IdleSince(reader), svc.o.Stale.IdleSince(reader.BeforeTopic())) != 0 {
 		return pullWouldWait, true
 	}
 	since, outcome, done := q.reportedStart(pull, queue.Head.QueueID)

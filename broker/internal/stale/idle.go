@@ -25,6 +25,12 @@ type Reader struct {
 	QueueID                int32
 }
 
+// BeforeTopic names the entry of a consumer that subscribed before this broker had the topic, and so its queues.
+func (r Reader) BeforeTopic() Reader {
+	r.QueueID = -1
+	return r
+}
+
 func (r Reader) name() string {
 	return idlePrefix + r.Group + " " + r.Topic + " " + strconv.Itoa(int(r.QueueID)) + " " + r.ClientID
 }
@@ -63,6 +69,13 @@ func (t *Table) SetIdle(r Reader, since int64) {
 		t.evictOldest(maxIdle+1, func(name string) bool { return strings.HasPrefix(name, idlePrefix) }, func(string) {})
 	}
 	t.changed(name)
+}
+
+// ClearIdle removes a reader's entry. It waits only if there is one.
+func (t *Table) ClearIdle(r Reader) {
+	if t.IdleSince(r) != 0 {
+		t.SetIdle(r, 0)
+	}
 }
 
 // AddIdle is SetIdle for those of many readers that have no entry.

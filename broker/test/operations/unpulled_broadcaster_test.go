@@ -46,3 +46,45 @@ func stopBeforeTheFirstPull(t *testing.T, create func(*fleet)) {
 		require.Empty(f, restarted{"new", body.ConsumeActively, unlisted}.read(f, f.a))
 	})
 }
+
+func TestBroadcasterThatStopsBeforeItsTopicExistsMissesNothing(t *testing.T) {
+	for name, c := range map[string]restarted{
+		"push": {"c", body.ConsumePassively, unlisted}, "lite": {"c", body.ConsumeActively, unlisted},
+		"push, and another broker has the topic too": {"c", body.ConsumePassively, noOffset},
+	} {
+		t.Run(name, func(t *testing.T) {
+			twoBrokers(t, "", func(f *fleet) {
+				beatAndStop(f, f.b, c.kind)
+				f.b = f.b.Kill()
+				f.b.CreateTopic("T", 2, 6)
+				f.b.MustSend("T", 1, "", "first")
+				Elapse(2 * time.Hour)
+				f.b.MustSend("T", 1, "", "second")
+				Elapse(3 * time.Minute)
+				require.Empty(f, restarted{"new", c.kind, c.older}.read(f, f.b))
+				require.Equal(f, []string{"first", "second"}, c.read(f, f.b))
+			})
+		})
+	}
+}
+
+func TestHeirOfABroadcasterThatWasOlderThanItsTopicGetsNoHistory(t *testing.T) {
+	twoBrokers(t, "", func(f *fleet) {
+		c := restarted{"c", body.ConsumePassively, unlisted}
+		beatAndStop(f, f.b, c.kind)
+		f.b.CreateTopic("T", 2, 6)
+		f.b.MustSend("T", 1, "", "first")
+		Elapse(3 * time.Minute)
+		require.Equal(f, []string{"first"}, c.read(f, f.b))
+		Elapse(3 * time.Minute)
+		require.Empty(f, c.read(f, f.b))
+	})
+}
+
+// beatAndStop is a run of the broadcasting consumer c that ends before it has pulled.
+func beatAndStop(f *fleet, b *Instance, kind body.ConsumeType) {
+	p, data := b.Dial(), Consumer(f, "all", time.Now().UnixMilli(), "T *")
+	defer p.Close()
+	data.MessageModel, data.ConsumeType, data.ConsumeFromWhere = body.Broadcasting, kind, body.FromLastOffset
+	p.Beat("c", data)
+}

@@ -1,0 +1,126 @@
+package clients
+
+import (
+	"slices"
+	"strings"
+
+	"skylark/broker/broadcast"
+	"skylark/broker/conn"
+	"skylark/broker/internal/stale"
+	"skylark/codec"
+	"skylark/codec/body"
+	"skylark/internal/shared/insight"
+)
+
+// noteBroadcastStart records the queue ends at which a new broadcasting consumer starts. It runs before the consumer is
+// registered.
+func (svc *Service) noteBroadcastStart(cl conn.Client, cd *body.ConsumerData) {
+	if cd.MessageModel != body.Broadcasting {
+		return
+	}
+	ExpectBroadcast(cl.Conn)
+	st, ok := cl.Conn.Context().(*Session)
+	if !ok || !startsAtEnd(cd.ConsumeFromWhere) {
+		return
+	}
+	added := st.broadcasts(cd.GroupName)
+	for _, sd := range cd.SubscriptionDataSet {
+		if sd == nil || svc.o.Self.IsSlave() { // the client reads the new queues at the master
+			continue
+		}
+		when := subscribed{millis: cl.LastUpdate, pushes: cd.ConsumeType == body.ConsumePassively, added: added}
+		if t := svc.o.Topics.Get(sd.Topic); t != nil {
+			when.queues = t.Config.ReadQueueNums
+		}
+		st.noteBroadcast(cd.GroupName, sd.Topic, when)
+	}
+	if cg := svc.members.Get(cd.GroupName); cg != nil && cg.Has(cl.Conn) {
+		return
+	}
+	begin := st.Begin.Load()
+	if begin == nil || cd.ConsumeType != body.ConsumePassively {
+		return
+	}
+	group := strings.Clone(cd.GroupName) // a piece of the request's text
+	for _, sd := range cd.SubscriptionDataSet {
+		if sd == nil || codec.IsRetryTopic(sd.Topic) {
+			continue
+		}
+		t := svc.o.Topics.Get(sd.Topic)
+		if t == nil {
+			continue
+		}
+		for id := range min(t.Config.ReadQueueNums, broadcast.MaxQueues) {
+			begin.Note(group, t.Name, id, max(svc.o.MaxOffset(t.Name, id), 0))
+		}
+	}
+}
+
+// noteBroadcaster puts a broadcasting consumer on the roster, and holds recent resets for it. It may stop before it pulls,
+// or pull from another replica.
+func (svc *Service) noteBroadcaster(reg *conn.Registration) {
+	if reg.Model != body.Broadcasting {
+		return
+	}
+	if svc.o.GreetBroadcaster != nil && !svc.o.Self.IsSlave() {
+		svc.o.GreetBroadcaster(reg.Group, reg.Client.ID)
+	}
+	if s := SessionOf(reg.Client.Conn); s != nil {
+		svc.o.Roster.Name(&s.Unnamed, reg.Group, reg.Client.ID, svc.o.Self.IsSlave())
+	}
+	var topics []string
+	for _, sub := range reg.Subscription {
+		topics = append(topics, sub.Data.Topic)
+	}
+	if len(topics) == 0 && !reg.WithoutSub && reg.Type == body.ConsumeActively { // it may have pulled on an earlier connection
+		topics = svc.o.Roster.Unnamed(reg.Group)
+	}
+	var added []string
+	for _, name := range topics {
+		if t := svc.o.Topics.Get(name); t != nil {
+			e := svc.o.Roster.Note(insight.Reader{Group: reg.Group, Topic: t.Name, Client: reg.Client.ID}, nil, svc.o.Self.IsSlave())
+			if e != nil && !e.Confirmed() {
+				added = append(added, name)
+			}
+		}
+	}
+	if svc.keepStarts(reg, added) || len(added) > 0 {
+		svc.o.Stale.Save()
+		svc.o.Roster.Save()
+	}
+}
+
+// keepStarts keeps a consumer's start for its next run, wherever it may stop without an offset. That is so in a topic that
+// does not exist yet, and in those that a pull consumer has just added: Java's may take its queues only 20 s after its
+// heartbeat. keepStarts reports whether the table of starts may have changed.
+func (svc *Service) keepStarts(reg *conn.Registration, added []string) (changed bool) {
+	if !startsAtEnd(reg.From) || len(reg.Client.ID) > stale.MaxClientIDBytes || svc.o.OweTopic == nil || svc.o.Self.IsSlave() {
+		return false
+	}
+	var early []stale.Reader
+	for _, sub := range reg.Subscription {
+		r := stale.Reader{Group: reg.Group, ClientID: reg.Client.ID, Topic: sub.Data.Topic}.BeforeTopic()
+		since, pulls := svc.o.Stale.IdleSince(r), reg.Type == body.ConsumeActively
+		if svc.o.Topics.Get(r.Topic) == nil {
+			if since == 0 && len(r.Topic) <= codec.MaxTopicLength && !codec.IsRetryTopic(r.Topic) {
+				early = append(early, r)
+			}
+			continue
+		} else if since == 0 && pulls && slices.Contains(added, r.Topic) {
+			since = reg.Client.LastUpdate
+		}
+		if since == 0 {
+			continue
+		}
+		svc.o.OweTopic(insight.Reader{Group: r.Group, Topic: r.Topic, Client: r.ClientID}, since)
+		if changed = true; pulls { // a push consumer's entry explains its lack of offsets, and ends with its first pull
+			svc.o.Stale.ClearIdle(r)
+		}
+	}
+	svc.o.Stale.AddIdle(reg.Client.LastUpdate, slices.Values(early))
+	return changed || len(early) > 0
+}
+
+func startsAtEnd(from body.ConsumeFromWhere) bool {
+	return from == body.FromLastOffset || from == body.FromLastOffsetMinWhenBoot || from == body.FromMaxOffset
+}
