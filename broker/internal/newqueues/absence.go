@@ -3,15 +3,11 @@ package newqueues
 import (
 	"cmp"
 	"context"
-	"fmt"
-	"maps"
 	"slices"
 	"time"
 
 	"skylark/broker/internal/stale"
-	"skylark/client"
 	"skylark/codec"
-	"skylark/codec/body"
 	"skylark/internal/chans"
 	"skylark/internal/lightname"
 	"skylark/internal/shared/insight"
@@ -30,16 +26,14 @@ const settleTime = 30 * time.Second
 type absence struct {
 	since    int64 // ms; the groups that began meanwhile are owed the messages from then on
 	ended    time.Time
-	expires  time.Time       // no broker is asked after it
-	answered map[string]bool // has each other broker that was listed since
-	heard    map[string]bool // the brokers that have answered at all
-	oldTopic bool            // else every topic is younger, and OwedFrom has no use for stale.Everyone
+	expires  time.Time // no broker is asked after it
+	oldTopic bool      // else every topic is younger, and OwedFrom has no use for stale.Everyone
 }
 
 // awaits reports whether a broker must be asked again after a restart. Without old topics one answer is enough, because a
 // restart asks about the new ones anyway.
-func (a *absence) awaits(broker string) bool {
-	return a != nil && !a.answered[broker] && (a.oldTopic || !a.heard[broker])
+func (a *absence) awaits(p *peer) bool {
+	return a != nil && p.absence != final && (a.oldTopic || p.absence != heard)
 }
 
 // Returned is told that consumers can find this broker, and may have been unable to since a time in ms. It does not wait.
@@ -81,12 +75,15 @@ func (svc *Service) updateAbsence(since int64) {
 	if since == 0 {
 		return
 	}
-	a := &absence{since: min(since, cmp.Or(open, since)), ended: now, expires: now.Add(newFor), answered: map[string]bool{},
-		heard: map[string]bool{}, oldTopic: open != 0 || svc.hasMessagesBefore(since)}
+	a := &absence{since: min(since, cmp.Or(open, since)), ended: now, expires: now.Add(newFor),
+		oldTopic: open != 0 || svc.hasMessagesBefore(since)}
 	if last := svc.absence; last != nil && open != 0 {
 		a.since, a.expires = min(a.since, last.since), last.expires
 	}
 	svc.absence = a
+	for _, p := range svc.peers {
+		p.absence = unasked
+	}
 }
 
 func (svc *Service) hasMessagesBefore(millis int64) bool {
@@ -111,37 +108,6 @@ func (svc *Service) awaitEveryone() {
 	if svc.absence.oldTopic && !svc.isSettled() {
 		svc.await(max(svc.absence.since, svc.o.Clock.Millis()-time.Minute.Milliseconds()), stale.Everyone)
 	}
-}
-
-// askAfterAbsence asks each other broker as soon as it is listed, except in clusters that have none of this broker's topics.
-// Only an answer after settleTime is final.
-func (svc *Service) askAfterAbsence(brokers map[string]*body.BrokerData) (failure error) {
-	a, settled := svc.absence, svc.isSettled()
-	unrelated := map[string]bool{svc.o.Config.Broker().BrokerClusterName: false}
-	for name, d := range brokers {
-		answered, asked := a.answered[name]
-		if answered || asked && !settled || len(d.BrokerAddrs) == 0 {
-			continue
-		}
-		if _, known := unrelated[d.Cluster]; !known {
-			topics, err := svc.o.Registrar.TopicsOf(d.Cluster) // in doubt, its brokers are asked
-			unrelated[d.Cluster] = err == nil && !slices.ContainsFunc(topics, svc.isOrdinary)
-		}
-		if unrelated[d.Cluster] {
-			a.answered[name] = true
-			continue
-		}
-		svc.awaitEveryone()
-		err := svc.awaitGroupsOf(bestAddr(d), a.since)
-		ok := err == nil || client.IsResponse(err, codec.RespNoPermission)
-		if a.answered[name], a.heard[name] = settled && ok, a.heard[name] || ok; err != nil {
-			failure = fmt.Errorf("%s: %w", name, err)
-		}
-	}
-	if settled && !slices.Contains(slices.Collect(maps.Values(a.answered)), false) {
-		svc.stopAwaitingEveryone()
-	}
-	return failure
 }
 
 // await records that some subscribers are owed the messages from a time in ms on, unless they have an entry.

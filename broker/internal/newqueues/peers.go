@@ -1,164 +1,160 @@
 package newqueues
 
 import (
-	"context"
-	"encoding/json"
-	"errors"
+	"cmp"
 	"fmt"
-	"maps"
+	"math"
 	"slices"
 
-	"skylark/broker/internal/registry"
-	"skylark/broker/internal/stale"
-	"skylark/broker/topic"
 	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
-	"skylark/internal/protocol"
-	"skylark/internal/shared/insight"
 )
 
-// ask starts the consumers that the other brokers of a topic name. silent has the brokers that have failed in this round.
-// A broker that has answered is not asked again while another is silent, since it would name later consumers too.
-func (svc *Service) ask(name string, silent map[string]error) (failure error) {
-	awaited := svc.awaited[name]
-	if svc.o.Writable(name) != nil {
+// A broker that is down misses the questions about new topics and absences. No consumer has begun on it meanwhile, so it can
+// be asked at its return, however late that is. The table of stale offsets stores since when each has missed questions.
+
+// peer is what this master knows of another replica group.
+type peer struct {
+	up      bool     // the name servers listed its master last, from which the routes get its topics
+	behind  bool     // it has missed a question, and has not named its groups since its return
+	absence progress // of the question about this master's last absence
+}
+
+type progress int
+
+const (
+	unasked progress = iota
+	asked
+	heard // it has answered before settleTime
+	final
+)
+
+// checkBrokers reads the list of brokers, and asks those for their groups that have yet to name them. With wasAbsent, that
+// includes the question about the last absence.
+func (svc *Service) checkBrokers(wasAbsent bool) (failure error) {
+	others, err := svc.o.Registrar.OtherBrokers()
+	if err != nil { // the next tick tries again
+		if wasAbsent {
+			svc.awaitEveryone()
+		}
 		return nil
-	} else if awaited != nil && !slices.ContainsFunc(awaited, func(broker string) bool { return silent[broker] == nil }) {
-		return fmt.Errorf("%s: %w", awaited[0], silent[awaited[0]])
 	}
-	route, err := svc.o.Registrar.Route(name)
-	if client.IsResponse(err, codec.RespTopicNotExist) {
-		return nil
-	} else if err != nil {
-		return errors.Join(registry.ErrNoRoute, err)
-	}
-	delete(svc.awaited, name)
-	for _, q := range route.QueueDatas {
-		i := slices.IndexFunc(route.BrokerDatas, func(d *body.BrokerData) bool { return d.BrokerName == q.BrokerName })
-		if i < 0 || q.BrokerName == svc.o.Config.Broker().BrokerName || len(route.BrokerDatas[i].BrokerAddrs) == 0 ||
-			awaited != nil && !slices.Contains(awaited, q.BrokerName) {
+	svc.noteReturns(others)
+	settled := wasAbsent && svc.isSettled()
+	unrelated := map[string]bool{svc.o.Config.Broker().BrokerClusterName: false}
+	for name, d := range others {
+		p := svc.peers[name]
+		due := wasAbsent && (p.absence == unasked || settled && p.absence != final)
+		if !due && !p.behind || len(d.BrokerAddrs) == 0 {
 			continue
 		}
-		addr := bestAddr(route.BrokerDatas[i])
-		if silent[q.BrokerName] == nil {
-			silent[q.BrokerName] = svc.startGroupsOf(addr, name, q.ReadQueueNums)
+		if _, known := unrelated[d.Cluster]; !known {
+			topics, err := svc.o.Registrar.TopicsOf(d.Cluster) // in doubt, its brokers are asked
+			unrelated[d.Cluster] = err == nil && !slices.ContainsFunc(topics, svc.isOrdinary)
 		}
-		if silent[q.BrokerName] == nil {
-			silent[q.BrokerName] = svc.startBroadcastersOf(addr, name)
+		if unrelated[d.Cluster] {
+			p.behind, p.absence = false, final
+		} else if err := svc.askPeer(name, bestAddr(d), due, settled); err != nil {
+			failure = fmt.Errorf("%s: %w", name, err)
 		}
-		if err := silent[q.BrokerName]; err != nil {
-			failure = fmt.Errorf("%s: %w", q.BrokerName, err)
-			svc.awaited[name] = append(svc.awaited[name], q.BrokerName)
-		}
+	}
+	for _, p := range svc.peers {
+		settled = settled && (p.absence == unasked || p.absence == final)
+	}
+	if settled {
+		svc.stopAwaitingEveryone()
 	}
 	return failure
 }
 
-// bestAddr returns the master's address if there is one.
-func bestAddr(d *body.BrokerData) string {
-	return d.BrokerAddrs[slices.Min(slices.Collect(maps.Keys(d.BrokerAddrs)))]
-}
-
-// startGroupsOf gives offset 0 to the groups that have an offset in some of a topic's queues on a broker, and none here.
-func (svc *Service) startGroupsOf(addr, name string, queues int32) error {
-	var list body.GroupList
-	resp, err := svc.call(addr, codec.ReqQueryTopicConsumeByWho, &codec.TopicRequestHeader{Topic: name})
-	if err != nil {
+// askPeer puts the questions that a broker has missed and, with aboutAbsence, that about the last absence in one request.
+// A refusal counts as an answer.
+func (svc *Service) askPeer(name, addr string, aboutAbsence, settled bool) error {
+	p, since := svc.peers[name], int64(math.MaxInt64)
+	if p.behind {
+		since = svc.o.Stale.UnaskedSince(name)
+	}
+	if aboutAbsence {
+		svc.awaitEveryone()
+		since, p.absence = min(since, svc.absence.since), max(p.absence, asked)
+	}
+	err := svc.awaitGroupsOf(addr, since)
+	if err != nil && !client.IsResponse(err, codec.RespNoPermission) {
 		return err
-	} else if err := body.Decode(resp.Body, &list); err != nil {
-		return err
 	}
-	for _, group := range list.GroupList {
-		// A group that has read this topic, or a deleted one of its name, starts at the beginning anyway.
-		if insight.IsOwnGroup(group) || len(svc.o.Offsets.Offsets(group, name)) > 0 || svc.o.Stale.Consumed(group, name) {
-			continue
-		}
-		commits, err := svc.hasOffset(addr, group, name, queues)
-		if physical, _ := svc.ownQueues(name); commits && len(physical) == 0 { // any queue here has moved here
-			svc.await(stale.Always, stale.Subscriber{Group: group, Topic: name})
-		} else if commits {
-			err = svc.o.Offsets.StartAtBeginning(group, name, physical)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return svc.createGroupsOf(addr, slices.DeleteFunc(list.GroupList, func(group string) bool {
-		return svc.o.Groups.Get(group) != nil || len(svc.o.Offsets.Offsets(group, name)) == 0
-	}))
-}
-
-// createGroupsOf creates groups as their first heartbeats would, so that metrics and drains see their lag. It leaves out
-// those of which the other broker has only kept the offsets.
-func (svc *Service) createGroupsOf(addr string, groups []string) error {
-	if len(groups) == 0 || !svc.o.Config.Broker().AutoCreateSubscriptionGroup {
-		return nil
-	}
-	var theirs body.SubscriptionGroupWrapper
-	resp, err := svc.call(addr, codec.ReqGetAllSubscriptionGroupConfig, nil)
-	if err == nil {
-		err = body.Decode(resp.Body, &theirs)
-	}
-	if err == nil && !svc.o.Self.IsSlave() {
-		svc.o.Groups.FindAll(slices.DeleteFunc(groups, func(g string) bool { return theirs.SubscriptionGroupTable[g] == nil }))
+	if p.behind = false; aboutAbsence && settled {
+		p.absence = final
+	} else if aboutAbsence {
+		p.absence = heard
 	}
 	return err
 }
 
-// hasOffset tells a group that commits from one that is only connected, as a broadcasting one is.
-func (svc *Service) hasOffset(addr, group, name string, queues int32) (bool, error) {
-	for id := range min(queues, topic.MaxQueueNums) {
-		_, err := svc.call(addr, codec.ReqQueryConsumerOffset, &codec.QueryConsumerOffsetRequestHeader{ConsumerGroup: group,
-			TopicHeader: codec.TopicHeader{Logical: new(false)}, Topic: name, QueueID: id, SetZeroIfNotFound: new(false)})
-		if !client.IsResponse(err, codec.RespQueryNotFound) {
-			return err == nil, err
+// noteReturns updates the peers. A broker that was down was in no route, so its return opens questions about topics: those
+// about the new ones to all brokers, and those about the topics that it has missed to itself.
+func (svc *Service) noteReturns(others map[string]*body.BrokerData) {
+	for name := range others {
+		svc.peers[name] = cmp.Or(svc.peers[name], new(peer))
+	}
+	var back []string
+	for name, p := range svc.peers {
+		up := others[name] != nil && others[name].BrokerAddrs[codec.MasterID] != ""
+		if up != p.up { // one that has gone again is asked at its next return
+			p.up, p.behind = up, up && svc.o.Stale.UnaskedSince(name) != 0
+			if up {
+				back = append(back, name)
+			}
+		}
+		if others[name] == nil && svc.absence == nil {
+			delete(svc.peers, name)
 		}
 	}
-	return false, nil
-}
-
-// startBroadcastersOf owes the topic's messages here to the broadcasting consumers that only another broker knows.
-func (svc *Service) startBroadcastersOf(addr, name string) error {
-	var theirs insight.Readers
-	resp, err := svc.call(addr, codec.ReqListReaders, &insight.ReadersHeader{Topic: name})
-	if client.IsResponse(err, codec.RespRequestCodeNotSupported) || client.IsResponse(err, codec.RespNoPermission) {
-		return nil // RocketMQ keeps no list, and with authorization it denies a request that it does not know
-	} else if err != nil {
-		return err
-	} else if err := json.Unmarshal(resp.Body, &theirs); err != nil || len(theirs.List) == 0 {
-		return err
+	if len(back) == 0 {
+		return
 	}
-	known := map[insight.Reader]bool{}
-	for _, r := range svc.o.Roster.List(name) {
-		known[r] = true
-	}
-	unknown := slices.DeleteFunc(theirs.List, func(r insight.Reader) bool { return known[r] })
-	_, logical := svc.ownQueues(name)
-	svc.owe(unknown, logical, svc.firstStoreTime(name))
-	return nil
-}
-
-// ownQueues returns the queues of a topic that begin on this master, as the store and as clients number them. One that has
-// moved here continues at the offsets of its former broker.
-func (svc *Service) ownQueues(name string) (physical, logical []int32) {
-	t, static := svc.o.Topics.Get(name), svc.o.Statics.Get(name)
-	if t == nil || svc.o.Self.IsSlave() {
-		return nil, nil
-	} else if static == nil {
-		all := Range(0, t.Config.ReadQueueNums)
-		return all, all
-	}
-	for id, items := range static.HostedQueues {
-		if len(items) == 1 && items[0].BrokerName == static.BrokerName {
-			physical, logical = append(physical, items[0].QueueID), append(logical, id)
+	for _, t := range svc.o.Topics.All() {
+		if only, open := svc.open[t.Name]; svc.isNew(t.Name) {
+			svc.open[t.Name] = nil
+		} else if svc.isOrdinary(t.Name) && (!open || only != nil) {
+			first := svc.firstStoreTime(t.Name)
+			for _, name := range back {
+				if svc.peers[name].behind && first >= svc.o.Stale.UnaskedSince(name) {
+					svc.open[t.Name] = append(svc.open[t.Name], name)
+				}
+			}
 		}
 	}
-	return physical, logical
 }
 
-func (svc *Service) call(addr string, code int, header any) (*codec.Command, error) {
-	ctx, cancel := context.WithTimeout(svc.o.Registrar.Context(), registry.QueryTimeout)
-	defer cancel()
-	return svc.o.Registrar.Client().Do(ctx, addr, protocol.NewRequest(code, header))
+// noteAsked stores which brokers have a question left.
+func (svc *Service) noteAsked(topicCame, returned bool) {
+	a, since := svc.absence, int64(0)
+	if topicCame {
+		since = svc.o.Clock.Millis() - newFor.Milliseconds() // it may have messages already
+	}
+	if returned && a != nil && (since == 0 || a.since < since) {
+		since = a.since
+	}
+	var done []string
+	for name, p := range svc.peers {
+		if p.up && !p.behind && !a.awaits(p) && !svc.topicAwaits(name) {
+			done = append(done, name)
+		}
+	}
+	if !svc.o.Self.IsSlave() {
+		svc.o.Stale.NoteAsked(done, since)
+		svc.o.Stale.Save()
+	}
+}
+
+// topicAwaits reports whether a broker may have yet to answer about some topic. Another one's silence must not count, or it
+// would be asked again at each restart, and the groups that have just begun there would get the whole history here.
+func (svc *Service) topicAwaits(broker string) bool {
+	for _, only := range svc.open {
+		if only == nil || slices.Contains(only, broker) {
+			return true
+		}
+	}
+	return false
 }

@@ -8,8 +8,6 @@ package newqueues
 
 import (
 	"cmp"
-	"errors"
-	"fmt"
 	"log/slog"
 	"maps"
 	"slices"
@@ -69,17 +67,16 @@ type Service struct {
 	absentSince int64           // ms, if Returned was called since the last round
 
 	// Only Run uses the rest. A new master starts them afresh, and so asks again.
-	answered map[string]bool     // by new topic: whether all its brokers have answered
-	awaited  map[string][]string // by topic: the brokers that have not, if only those are to be asked
-	brokers  []string            // the other brokers that the name servers listed last
-	absence  *absence            // the last one, for newFor after it
-	behind   []string            // the brokers that have missed a question, and have not named their groups since
-	failing  bool
+	open    map[string][]string // by topic with an open question: the brokers that have yet to answer, or nil for all
+	peers   map[string]*peer    // by broker name
+	absence *absence            // the last one, for newFor after it
+	failing bool
 }
 
 // New returns a Service, which does nothing until Run.
 func New(o Options) *Service {
-	return &Service{o: o, wake: make(chan struct{}, 1), changed: map[string]bool{}}
+	return &Service{o: o, wake: make(chan struct{}, 1), changed: map[string]bool{}, open: map[string][]string{},
+		peers: map[string]*peer{}}
 }
 
 // Changed is told of topics that were created or changed. It does not wait.
@@ -114,35 +111,27 @@ func (svc *Service) round(periodic bool) {
 	svc.changed, svc.absentSince = map[string]bool{}, 0
 	svc.mu.Unlock()
 	if svc.o.Self.IsSlave() || svc.o.Self.CheckTables() != nil || len(svc.o.Registrar.Servers()) == 0 {
-		svc.answered, svc.awaited, svc.brokers, svc.absence, svc.behind = nil, nil, nil, nil, nil
+		clear(svc.open)
+		clear(svc.peers)
+		svc.absence = nil
 		svc.stopAwaitingEveryone()
 		return
 	}
 	svc.updateAbsence(absentSince)
-	if svc.answered == nil {
-		svc.answered, svc.awaited = map[string]bool{}, map[string][]string{}
-		for _, t := range svc.o.Topics.All() {
-			if svc.isNew(t.Name) {
-				svc.answered[t.Name] = true // until another broker is listed
-			}
-		}
-	}
 	maps.DeleteFunc(changed, func(name string, _ bool) bool { return !svc.isNew(name) })
 	for name := range changed {
-		svc.askAll(name)
+		svc.open[name] = nil
 	}
-	due := changed
+	due := maps.Keys(changed) // a silent broker would otherwise delay each new topic
 	if periodic {
-		maps.DeleteFunc(svc.answered, func(name string, _ bool) bool { return svc.o.Topics.Get(name) == nil })
-		maps.DeleteFunc(svc.awaited, func(name string, _ []string) bool { return svc.o.Topics.Get(name) == nil })
+		maps.DeleteFunc(svc.open, func(name string, _ []string) bool { return svc.o.Topics.Get(name) == nil })
 		svc.o.Stale.StopAwaiting(svc.hasArrived)
-		due = svc.answered
+		due = maps.Keys(svc.open)
 	}
 	var failure error
 	// Also between the ticks, because a broker that the routes lack now may be back before the next.
-	wasAbsent := svc.absence != nil && (periodic || absentSince != 0)
-	if wasAbsent || len(due) > 0 || periodic && svc.o.Stale.UnaskedSince("") != 0 {
-		failure = svc.checkBrokers(wasAbsent)
+	if periodic || absentSince != 0 || len(changed) > 0 {
+		failure = svc.checkBrokers(svc.absence != nil && (periodic || absentSince != 0))
 	}
 	failure = cmp.Or(svc.askAbout(due), failure)
 	svc.noteAsked(len(changed) > 0, absentSince != 0)
@@ -151,64 +140,6 @@ func (svc *Service) round(periodic bool) {
 			"a group without offsets may start at the end here until they are", "error", failure)
 	}
 	svc.failing = failure != nil || svc.failing && !periodic
-}
-
-// askAbout asks about those of some topics that still lack an answer.
-func (svc *Service) askAbout(topics map[string]bool) (failure error) {
-	silent := map[string]error{}
-	for name := range topics {
-		if svc.answered[name] {
-			continue
-		}
-		err := svc.ask(name, silent)
-		if svc.answered[name] = err == nil; err != nil {
-			failure = fmt.Errorf("topic %s: %w", name, err)
-		}
-		if errors.Is(err, registry.ErrNoRoute) {
-			break
-		}
-	}
-	return failure
-}
-
-// checkBrokers reads the list of brokers once, for the new topics and for the last absence.
-func (svc *Service) checkBrokers(wasAbsent bool) error {
-	others, err := svc.o.Registrar.OtherBrokers()
-	if err != nil { // the next tick tries again
-		if wasAbsent {
-			svc.awaitEveryone()
-		}
-		return nil
-	}
-	svc.noteReturns(slices.DeleteFunc(slices.Collect(maps.Keys(others)), func(name string) bool {
-		return others[name].BrokerAddrs[codec.MasterID] == "" // the routes get its topics from its master
-	}))
-	if err = svc.askBehind(others); wasAbsent {
-		err = cmp.Or(svc.askAfterAbsence(others), err)
-	}
-	return err
-}
-
-// noteReturns has the new topics asked about again if a broker has appeared. One that was down was in no route.
-func (svc *Service) noteReturns(names []string) {
-	back := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return slices.Contains(svc.brokers, name) })
-	if svc.brokers = names; len(back) == 0 {
-		return
-	}
-	for name, done := range svc.answered {
-		if svc.isNew(name) {
-			svc.askAll(name)
-		} else if done {
-			delete(svc.answered, name)
-		}
-	}
-	svc.reopenQuestions(back)
-}
-
-// askAll discards the answers about a topic.
-func (svc *Service) askAll(name string) {
-	svc.answered[name] = false
-	delete(svc.awaited, name)
 }
 
 // isNew reports whether this broker has never had a message of a topic that is older than newFor.

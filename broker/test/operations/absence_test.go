@@ -187,17 +187,23 @@ func TestGroupThatBeginsWhileABrokerIsAwayMissesNothingThere(t *testing.T) {
 	}
 }
 
+// overlapOutages has some groups begin on broker-a during an absence of broker-b. Then broker-b gets three messages while
+// broker-a is down, both are down for hours, and broker-b returns first.
+func (f *fleet) overlapOutages(groups ...string) {
+	absences["restart"](f, func() { f.beginOnA(groups...); f.a.HangUpAndStop() })
+	f.b.SendN("T", 0, 3)
+	Elapse(time.Minute)
+	f.b.HangUpAndStop()
+	Elapse(5 * time.Hour)
+	f.b = Start(f, f.b.Setup)
+	Elapse(time.Minute)
+	f.a = Start(f, f.a.Setup)
+	Elapse(time.Minute)
+}
+
 func TestStoppedGroupMissesNothingAfterTwoOutagesThatOverlapForHours(t *testing.T) {
 	withOldTopic(t, func(f *fleet) {
-		absences["restart"](f, func() { f.beginOnA("pulls", "pops"); f.a.HangUpAndStop() })
-		f.b.SendN("T", 0, 3)
-		Elapse(time.Minute)
-		f.b.HangUpAndStop()
-		Elapse(5 * time.Hour)
-		f.b = Start(f, f.b.Setup)
-		Elapse(time.Minute)
-		f.a = Start(f, f.a.Setup)
-		Elapse(time.Minute)
+		f.overlapOutages("pulls", "pops")
 		require.Equal(f, []string{"m0", "m1", "m2"}, beginPulling(f, "pulls", 0, true))
 		require.Equal(f, []string{"m0", "m1", "m2"}, beginPopping(f, "pops", 0))
 		f.beginOnA("late")

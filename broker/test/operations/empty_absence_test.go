@@ -49,15 +49,7 @@ func TestRunningGroupMissesNothingOfAnEmptyBrokerThatHasJustReturned(t *testing.
 
 func TestStoppedGroupMissesNothingOfAnEmptyBrokerAfterOutagesThatOverlapForHours(t *testing.T) {
 	withEmptyTopic(t, func(f *fleet) {
-		absences["restart"](f, func() { f.beginOnA("pops"); f.a.HangUpAndStop() })
-		f.b.SendN("T", 0, 3)
-		Elapse(time.Minute)
-		f.b.HangUpAndStop()
-		Elapse(5 * time.Hour)
-		f.b = Start(f, f.b.Setup)
-		Elapse(time.Minute)
-		f.a = Start(f, f.a.Setup)
-		Elapse(time.Minute)
+		f.overlapOutages("pops")
 		require.Equal(f, []string{"m0", "m1", "m2"}, beginPopping(f, "pops", 0))
 	})
 }

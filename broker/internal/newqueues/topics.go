@@ -1,0 +1,179 @@
+package newqueues
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"iter"
+	"maps"
+	"slices"
+
+	"skylark/broker/internal/registry"
+	"skylark/broker/internal/stale"
+	"skylark/broker/topic"
+	"skylark/client"
+	"skylark/codec"
+	"skylark/codec/body"
+	"skylark/internal/protocol"
+	"skylark/internal/shared/insight"
+)
+
+// askAbout asks the open questions about some topics.
+func (svc *Service) askAbout(topics iter.Seq[string]) (failure error) {
+	silent := map[string]error{}
+	for name := range topics {
+		err := svc.ask(name, silent)
+		if err == nil {
+			delete(svc.open, name)
+		} else if failure = fmt.Errorf("topic %s: %w", name, err); errors.Is(err, registry.ErrNoRoute) {
+			break
+		}
+	}
+	return failure
+}
+
+// ask starts the consumers that the other brokers of a topic name. silent has the brokers that have failed in this round.
+// A broker that has answered is not asked again while another is silent, since it would name later consumers too.
+func (svc *Service) ask(name string, silent map[string]error) (failure error) {
+	awaited := svc.open[name]
+	if svc.o.Writable(name) != nil {
+		return nil
+	} else if awaited != nil && !slices.ContainsFunc(awaited, func(broker string) bool { return silent[broker] == nil }) {
+		return fmt.Errorf("%s: %w", awaited[0], silent[awaited[0]])
+	}
+	route, err := svc.o.Registrar.Route(name)
+	if client.IsResponse(err, codec.RespTopicNotExist) {
+		return nil
+	} else if err != nil {
+		return errors.Join(registry.ErrNoRoute, err)
+	}
+	svc.open[name] = nil
+	for _, q := range route.QueueDatas {
+		i := slices.IndexFunc(route.BrokerDatas, func(d *body.BrokerData) bool { return d.BrokerName == q.BrokerName })
+		if i < 0 || q.BrokerName == svc.o.Config.Broker().BrokerName || len(route.BrokerDatas[i].BrokerAddrs) == 0 ||
+			awaited != nil && !slices.Contains(awaited, q.BrokerName) {
+			continue
+		}
+		addr := bestAddr(route.BrokerDatas[i])
+		if silent[q.BrokerName] == nil {
+			silent[q.BrokerName] = svc.startGroupsOf(addr, name, q.ReadQueueNums)
+		}
+		if silent[q.BrokerName] == nil {
+			silent[q.BrokerName] = svc.startBroadcastersOf(addr, name)
+		}
+		if err := silent[q.BrokerName]; err != nil {
+			failure = fmt.Errorf("%s: %w", q.BrokerName, err)
+			svc.open[name] = append(svc.open[name], q.BrokerName)
+		}
+	}
+	return failure
+}
+
+// bestAddr returns the master's address if there is one.
+func bestAddr(d *body.BrokerData) string {
+	return d.BrokerAddrs[slices.Min(slices.Collect(maps.Keys(d.BrokerAddrs)))]
+}
+
+// startGroupsOf gives offset 0 to the groups that have an offset in some of a topic's queues on a broker, and none here.
+func (svc *Service) startGroupsOf(addr, name string, queues int32) error {
+	var list body.GroupList
+	resp, err := svc.call(addr, codec.ReqQueryTopicConsumeByWho, &codec.TopicRequestHeader{Topic: name})
+	if err != nil {
+		return err
+	} else if err := body.Decode(resp.Body, &list); err != nil {
+		return err
+	}
+	for _, group := range list.GroupList {
+		// A group that has read this topic, or a deleted one of its name, starts at the beginning anyway.
+		if insight.IsOwnGroup(group) || len(svc.o.Offsets.Offsets(group, name)) > 0 || svc.o.Stale.Consumed(group, name) {
+			continue
+		}
+		commits, err := svc.hasOffset(addr, group, name, queues)
+		if physical, _ := svc.ownQueues(name); commits && len(physical) == 0 { // any queue here has moved here
+			svc.await(stale.Always, stale.Subscriber{Group: group, Topic: name})
+		} else if commits {
+			err = svc.o.Offsets.StartAtBeginning(group, name, physical)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return svc.createGroupsOf(addr, slices.DeleteFunc(list.GroupList, func(group string) bool {
+		return svc.o.Groups.Get(group) != nil || len(svc.o.Offsets.Offsets(group, name)) == 0
+	}))
+}
+
+// createGroupsOf creates groups as their first heartbeats would, so that metrics and drains see their lag. It leaves out
+// those of which the other broker has only kept the offsets.
+func (svc *Service) createGroupsOf(addr string, groups []string) error {
+	if len(groups) == 0 || !svc.o.Config.Broker().AutoCreateSubscriptionGroup {
+		return nil
+	}
+	var theirs body.SubscriptionGroupWrapper
+	resp, err := svc.call(addr, codec.ReqGetAllSubscriptionGroupConfig, nil)
+	if err == nil {
+		err = body.Decode(resp.Body, &theirs)
+	}
+	if err == nil && !svc.o.Self.IsSlave() {
+		svc.o.Groups.FindAll(slices.DeleteFunc(groups, func(g string) bool { return theirs.SubscriptionGroupTable[g] == nil }))
+	}
+	return err
+}
+
+// hasOffset tells a group that commits from one that is only connected, as a broadcasting one is.
+func (svc *Service) hasOffset(addr, group, name string, queues int32) (bool, error) {
+	for id := range min(queues, topic.MaxQueueNums) {
+		_, err := svc.call(addr, codec.ReqQueryConsumerOffset, &codec.QueryConsumerOffsetRequestHeader{ConsumerGroup: group,
+			TopicHeader: codec.TopicHeader{Logical: new(false)}, Topic: name, QueueID: id, SetZeroIfNotFound: new(false)})
+		if !client.IsResponse(err, codec.RespQueryNotFound) {
+			return err == nil, err
+		}
+	}
+	return false, nil
+}
+
+// startBroadcastersOf owes the topic's messages here to the broadcasting consumers that only another broker knows.
+func (svc *Service) startBroadcastersOf(addr, name string) error {
+	var theirs insight.Readers
+	resp, err := svc.call(addr, codec.ReqListReaders, &insight.ReadersHeader{Topic: name})
+	if client.IsResponse(err, codec.RespRequestCodeNotSupported) || client.IsResponse(err, codec.RespNoPermission) {
+		return nil // RocketMQ keeps no list, and with authorization it denies a request that it does not know
+	} else if err != nil {
+		return err
+	} else if err := json.Unmarshal(resp.Body, &theirs); err != nil || len(theirs.List) == 0 {
+		return err
+	}
+	known := map[insight.Reader]bool{}
+	for _, r := range svc.o.Roster.List(name) {
+		known[r] = true
+	}
+	unknown := slices.DeleteFunc(theirs.List, func(r insight.Reader) bool { return known[r] })
+	_, logical := svc.ownQueues(name)
+	svc.owe(unknown, logical, svc.firstStoreTime(name))
+	return nil
+}
+
+// ownQueues returns the queues of a topic that begin on this master, as the store and as clients number them. One that has
+// moved here continues at the offsets of its former broker.
+func (svc *Service) ownQueues(name string) (physical, logical []int32) {
+	t, static := svc.o.Topics.Get(name), svc.o.Statics.Get(name)
+	if t == nil || svc.o.Self.IsSlave() {
+		return nil, nil
+	} else if static == nil {
+		all := Range(0, t.Config.ReadQueueNums)
+		return all, all
+	}
+	for id, items := range static.HostedQueues {
+		if len(items) == 1 && items[0].BrokerName == static.BrokerName {
+			physical, logical = append(physical, items[0].QueueID), append(logical, id)
+		}
+	}
+	return physical, logical
+}
+
+func (svc *Service) call(addr string, code int, header any) (*codec.Command, error) {
+	ctx, cancel := context.WithTimeout(svc.o.Registrar.Context(), registry.QueryTimeout)
+	defer cancel()
+	return svc.o.Registrar.Client().Do(ctx, addr, protocol.NewRequest(code, header))
+}
