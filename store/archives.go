@@ -128,7 +128,7 @@ func (s *MessageStore) readToArchive(dst []byte, cq queue.Queue, offset int64) (
 	_, end := cq.Bounds()
 	res := GetResult{MaxOffset: QueueOffset(end)}
 	defer res.Messages.Release()
-	s.getFrom(cq, &GetRequest{Offset: QueueOffset(offset), MaxMsgs: 64, AllowCold: true, checked: true,
+	s.getFrom(cq, &GetRequest{Offset: QueueOffset(offset), MaxMsgs: 64, AllowCold: true, Verify: true,
 		IncludeHidden: true}, &res) // a horizon can be taken back
 	if next = int64(res.NextOffset); next <= offset || res.Status == GetOffsetFoundNull {
 		return nil, 0, 0, fmt.Errorf("store: offset %d of %s cannot be read now: %v", offset, cq.Info().Dir(""), res.Status)

@@ -50,7 +50,7 @@ func (g *getter) skipUnreadable(e queue.Ref) bool {
 func (g *getter) checkRecord(b []byte, e *queue.Entry) queue.EntryState {
 	fresh := e.PhyOffset >= max(g.s.reads.recoveredTo, g.maxPhy-g.hotBytes) && !g.cursor.Pages.Fetched
 	check := record.CheckState
-	if !fresh || g.req.checked {
+	if !fresh || g.req.Verify {
 		check = record.CheckOf(g.s.o)
 	}
 	state := g.head.CheckEntry(b, e, check)

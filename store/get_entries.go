@@ -20,7 +20,7 @@ func (s *MessageStore) QueueEntries(topic string, queueID int32, from QueueOffse
 		return nil
 	}
 	for tries := 0; ; tries++ {
-		g := s.newGetter(cq, &GetRequest{AllowCold: true}, new(GetResult))
+		g := s.newGetter(cq, &GetRequest{AllowCold: true, Verify: true}, new(GetResult))
 		entries, fault := g.listEntries(int64(from), count)
 		if len(entries) > 0 || !g.suspect && fault == nil || tries == maxRepairs ||
 			!s.repairs.RepairEntry(cq, g.index, false) {

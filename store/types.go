@@ -141,8 +141,9 @@ type GetRequest struct {
 	NoPause bool
 	// IncludeHidden reads as if there were no horizon. What it finds is not for consumers.
 	IncludeHidden bool
-
-	checked bool // the checksums of fresh records are compared too
+	// Verify compares the checksums of fresh records too. A caller that copies messages needs it, because only damage that
+	// the store has found is repaired and waited for.
+	Verify bool
 }
 
 // GetResult is reused from call to call; Messages keeps its capacity.

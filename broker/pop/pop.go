@@ -337,7 +337,7 @@ func (s *Service) getRequest(resp *Response, q *queue, at codec.QueueOffset, n i
 func (s *Service) getOne(k queueKey, at codec.QueueOffset, filter store.MessageFilter) *store.GetResult {
 	res := new(store.GetResult)
 	s.o.Store.Get(&store.GetRequest{Topic: k.topic, QueueID: k.queueID, Offset: at, MaxMsgs: 1, Filter: filter,
-		AllowCold: true, NoPause: true}, res)
+		AllowCold: true, NoPause: true, Verify: true}, res)
 	return res
 }
 

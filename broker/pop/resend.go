@@ -165,7 +165,7 @@ func (s *Service) moveBatch(k queueKey, storeCopy func(*codec.Record) error) (mo
 // EachRetry visits up to most of a group's messages in a retry queue, and returns the offset after them. It takes none.
 func (s *Service) EachRetry(q GroupQueue, from codec.QueueOffset, most int, visit func(*codec.Record) error,
 ) (next codec.QueueOffset, err error) {
-	get := store.GetRequest{Topic: q.Topic, QueueID: q.QueueID, Offset: from, MaxMsgs: most, AllowCold: true}
+	get := store.GetRequest{Topic: q.Topic, QueueID: q.QueueID, Offset: from, MaxMsgs: most, AllowCold: true, Verify: true}
 	if s.o.RetryFilter != nil {
 		get.Filter = s.o.RetryFilter(q.Topic, q.Group, nil)
 	}

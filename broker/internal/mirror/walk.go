@@ -29,7 +29,7 @@ func (svc *Service) walk(ctx context.Context, k queueKey, which scope, from, to 
 	var buf []byte
 	for from = max(from, 0); from < to && err == nil; from = res.NextOffset {
 		svc.o.Store.Get(&store.GetRequest{Topic: k.topic, QueueID: k.id, Offset: from, MaxMsgs: int(min(to-from, batchMessages)),
-			AllowCold: true, IncludeHidden: which == stored}, &res)
+			AllowCold: true, Verify: true, IncludeHidden: which == stored}, &res)
 		buf, err = res.Messages.TryAppendTo(buf[:0])
 		res.Messages.Release()
 		if err = errors.Join(err, res.Err, ctx.Err()); err != nil || res.NextOffset <= from {

@@ -97,7 +97,8 @@ func (svc *Service) forwardLate(topic string, retired, logicalID int32) error {
 			return nil
 		}
 		var res store.GetResult
-		svc.o.Store.Get(&store.GetRequest{Topic: topic, QueueID: retired, Offset: at, MaxMsgs: lateBatch, AllowCold: true}, &res)
+		svc.o.Store.Get(&store.GetRequest{Topic: topic, QueueID: retired, Offset: at, MaxMsgs: lateBatch, AllowCold: true,
+			Verify: true}, &res)
 		if res.Status == store.GetUnavailable {
 			return res.Err
 		}

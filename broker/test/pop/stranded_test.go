@@ -88,18 +88,21 @@ func TestGroupThatChangesToPullsGetsItsRetries(t *testing.T) {
 }
 
 func TestDamagedRetryDoesNotStrandTheOthers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		b := startWithRetries(t, "")
-		second := b.All(codec.PopRetryTopicV1("T", "g"), 0)[1]
-		raw, err := b.Store().ReadRecord(second.PhyOffset, nil)
-		require.NoError(t, err)
-		Patch(t, b.Setup.FS, FirstLog, int64(second.PhyOffset)+int64(bytes.Index(raw, []byte("m1"))), []byte("xx"))
-		b.Beat("c", Consumer(t, "g", 1, "T *", codec.RetryTopic("g")+" *"))
-		time.Sleep(time.Minute)
-		require.Equal(t, []string{"m0", "m2", "m3"}, Bodies(t, b.Do(PullRequest("g", codec.RetryTopic("g"), 0, 0, 0))))
-		require.Contains(t, b.Log.String(), "retry lost: its record is damaged")
-		b.Stop()
-	})
+	for conf, report := range map[string]string{"": "damaged record in the commit log",
+		"checkCRCOnRecover=false\n": "retry lost: its record is damaged"} {
+		synctest.Test(t, func(t *testing.T) {
+			b := startWithRetries(t, conf)
+			second := b.All(codec.PopRetryTopicV1("T", "g"), 0)[1]
+			raw, err := b.Store().ReadRecord(second.PhyOffset, nil)
+			require.NoError(t, err)
+			Patch(t, b.Setup.FS, FirstLog, int64(second.PhyOffset)+int64(bytes.Index(raw, []byte("m1"))), []byte("xx"))
+			b.Beat("c", Consumer(t, "g", 1, "T *", codec.RetryTopic("g")+" *"))
+			time.Sleep(time.Minute)
+			require.Equal(t, []string{"m0", "m2", "m3"}, Bodies(t, b.Do(PullRequest("g", codec.RetryTopic("g"), 0, 0, 0))))
+			require.Contains(t, b.Log.String(), report)
+			b.Stop()
+		})
+	}
 }
 
 // The name of a POP retry topic joins those of group and topic, which is too long for that of a long light queue.
