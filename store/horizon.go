@@ -182,9 +182,10 @@ func (s *MessageStore) SkipHidden(topic string, download bool) (err error) {
 func (s *MessageStore) raiseFloor(cq queue.Queue, h Horizon, download bool) (err error) {
 	head := cq.Info()
 	f := queue.Floor{Horizon: h, Changes: s.changesOf(head), First: s.firstFrom(cq, 0),
-		Final: download && s.reput.where() >= h.End}
+		Restorations: s.repairs.Restorations(), Final: download && s.reput.where() >= h.End}
 	old := s.floor(head)
-	if old.Before > h.Before || old.All > h.All || old.Final && old.Horizon == h && old.First == f.First {
+	if old.Before > h.Before || old.All > h.All ||
+		old.Final && old.Horizon == h && old.First == f.First && old.Restorations == f.Restorations {
 		return nil
 	}
 	f.Offset = old.Offset

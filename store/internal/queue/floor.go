@@ -11,9 +11,10 @@ type Floor struct {
 	Offset int64
 	// Changes is the sum of the queue's resets and the log's cuts before the search. Another one voids the floor.
 	Changes uint64
-	// Final means that a search for the same horizon finds the same while the first stored offset is First.
-	Final bool
-	First int64
+	// Final means that a search for the same horizon finds the same while the first stored offset is First, and the
+	// count of restored ranges is Restorations.
+	Final               bool
+	First, Restorations int64
 }
 
 // Floor is nil unless the topic has had a horizon.
@@ -33,6 +34,10 @@ func (h *Head) Resets() uint64 { return uint64(h.resets.Load()) }
 func HiddenEnd(cl *commitlog.Log, cq Queue, h base.Horizon, from int64) (offset int64, ok bool) {
 	limit := int64(h.End)
 	shown := func(e Ref) bool {
+		if e.IsBlank() && e.PhyOffset < limit { // its message may lie anywhere before the queue's next record
+			next := timeBehind(cl, cq, e.PhyOffset)
+			return next.At > limit || !h.Hides(next.Millis, next.At-1)
+		}
 		return e.PhyOffset >= limit || e.PhyOffset >= int64(h.All) && TimeOf(cl, cq, e) >= h.Before
 	}
 	start, end := cq.Bounds()

@@ -10,10 +10,14 @@ import (
 const maxLostSteps = 1024
 
 // TimeOf is the store time by which a search judges an entry. A lost message counts as stored no earlier than it was: with
-// the next record of the log, or with the next of its queue if either is a copy. It may wait for the disk.
+// the next record of the log, or with the next of its queue if either is a copy or its entry is blank. It may wait for the
+// disk.
 func TimeOf(cl *commitlog.Log, cq Queue, e Ref) int64 {
+	if e.IsBlank() {
+		return timeBehind(cl, cq, e.PhyOffset).Millis
+	}
 	inLog := cl.TimeFrom(e.PhyOffset)
-	if inLog.At == e.PhyOffset && !e.IsBlank() {
+	if inLog.At == e.PhyOffset {
 		return inLog.Millis
 	}
 	if inQueue := timeBehind(cl, cq, inLog.At); inLog.Copied || inQueue.Copied {
@@ -37,5 +41,5 @@ func timeBehind(cl *commitlog.Log, cq Queue, from int64) commitlog.RecordTime {
 		}
 		from = t.At
 	}
-	return commitlog.RecordTime{Millis: math.MaxInt64}
+	return commitlog.RecordTime{At: math.MaxInt64, Millis: math.MaxInt64}
 }
