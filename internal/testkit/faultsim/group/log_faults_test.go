@@ -23,8 +23,8 @@ func (s span) bytesAt(m *machine) []byte {
 	return data[s.from%logFileSize:][:s.to-s.from]
 }
 
-// damageLog spoils a confirmed part of the log on one or two brokers. The third, which has it, stays away meanwhile,
-// sometimes for longer than any timeout.
+// damageLog spoils a confirmed part of the log on one or two brokers, which are stopped or running. The third, which has it,
+// stays away meanwhile, sometimes for longer than any timeout.
 func (w *world) damageLog() {
 	w.pass(w.someTime())
 	w.awaitSync()
@@ -47,14 +47,25 @@ func (w *world) damageLog() {
 	want := damaged.bytesAt(away)
 	w.damaged = damaged
 	defer func() { w.damaged = span{} }()
+	var running []*machine
 	for _, m := range others[:1+w.rnd.IntN(2)] {
-		pick(w.rnd, m.kill, m.stop)()
 		w.note("damage %v on %v", damaged, m)
+		if damaged.to-damaged.from < logFileSize && w.rnd.IntN(2) == 0 {
+			spoil(m)
+			running = append(running, m)
+			continue
+		}
+		pick(w.rnd, m.kill, m.stop)()
 		spoil(m)
 		m.start()
 	}
 	w.pass(pick(w.rnd, time.Second, 40*time.Second))
 	away.revive()
+	for _, m := range running { // no read may have met the damage, and the scrubber's next pass is an hour away
+		w.pass(w.someTime())
+		m.stop()
+		m.start()
+	}
 	if !within(3*time.Minute, func() bool {
 		return !slices.ContainsFunc(others, func(m *machine) bool {
 			return m.logFiles()[0] <= damaged.from && !bytes.Equal(damaged.bytesAt(m), want)
