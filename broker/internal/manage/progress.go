@@ -194,6 +194,9 @@ func (svc *Service) progress(key pop.GroupQueue, open unacked, ages bool) insigh
 			q.Lag, q.Compacted = max(q.Lag-gone, 0), svc.o.Store.CompactedAway(topic, id, q.Delivered)
 		}
 	}
+	if ok && u.AckedAhead > 0 {
+		q.Unacked = min(u.Count, q.Lag)
+	}
 	if ages && q.Lag > 0 {
 		if stored := svc.o.Store.StoreTimeOf(topic, id, max(oldest, svc.MinOffset(topic, id))); stored > 0 {
 			q.LagMillis = max(svc.o.Clock.Millis()-stored, 0)

@@ -77,3 +77,28 @@ func TestLagLeavesOutHeldMessagesThatWereCompacted(t *testing.T) {
 		require.Equal(t, [2]int64{3, 3}, [2]int64{q.Lag, q.Ready()}, "the last a2, the last b1 and a3")
 	})
 }
+
+// An acknowledged message at the end of the batch must not pass for one that waits, or the open one is not in flight.
+func TestOpenOrderedMessageIsInFlightWhateverIsAcknowledgedAfterIt(t *testing.T) {
+	for name, c := range map[string]struct {
+		acked           []int
+		inFlight, ready int64
+	}{"last": {[]int{2}, 2, 1}, "first and last": {[]int{0, 2}, 1, 1}, "all but the first": {[]int{1, 2}, 1, 1},
+		"middle": {[]int{1}, 2, 1}} {
+		for _, scope := range []string{"queue", "key"} {
+			t.Run(name+" by "+scope, func(t *testing.T) {
+				withOrderByKey(t, "", func(t *testing.T, b *Instance) {
+					b.SetOrderScope(scope)
+					b.SendKeyed("a:a", "b:b", "c:c")
+					batch := expectOrdered(b, 3, "a", "b", "c")
+					for _, i := range c.acked {
+						b.MustAck(batch[i])
+					}
+					b.SendKeyed("d:d")
+					q := firstQueue(b)
+					require.Equal(t, [2]int64{c.inFlight, c.ready}, [2]int64{q.Lag - q.Ready(), q.Ready()})
+				})
+			})
+		}
+	}
+}

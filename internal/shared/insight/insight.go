@@ -126,6 +126,8 @@ type Queue struct {
 	Popped  bool   `json:"popped,omitempty"`
 	// FirstUnacked is the first popped message that is neither acknowledged nor returned.
 	FirstUnacked *codec.QueueOffset `json:"firstUnacked,omitempty"`
+	// Unacked counts such messages if later ones are acknowledged, since those may lie beyond Delivered.
+	Unacked int64 `json:"unacked,omitempty"`
 	// AckedAhead means that the message at GroupHeader.From is acknowledged, although Committed has not passed it.
 	AckedAhead bool `json:"ackedAhead,omitempty"`
 	// AwaitsCommit means that a lite pull consumer has got the lag of this retry queue, and has committed no later message.
@@ -147,7 +149,7 @@ func (q *Queue) Ready() int64 {
 	if q.ByKey != nil {
 		n += q.ByKey.Held
 	}
-	return min(n, q.Lag)
+	return min(n, q.Lag-q.Unacked)
 }
 
 // KeyOrder describes the messages of a queue that wait for their keys.
