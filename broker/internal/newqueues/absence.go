@@ -75,15 +75,19 @@ func (svc *Service) updateAbsence(since int64) {
 	if since == 0 {
 		return
 	}
+	last, unheard := svc.absence, false
+	for _, p := range svc.peers {
+		unheard, p.absence = unheard || last != nil && p.absence == asked, unasked
+	}
+	if unheard { // without old topics, no entry for everyone has kept that absence open
+		since = min(since, last.since)
+	}
 	a := &absence{since: min(since, cmp.Or(open, since)), ended: now, expires: now.Add(newFor),
 		oldTopic: open != 0 || svc.hasMessagesBefore(since)}
-	if last := svc.absence; last != nil && open != 0 {
+	if last != nil && open != 0 || unheard {
 		a.since, a.expires = min(a.since, last.since), last.expires
 	}
 	svc.absence = a
-	for _, p := range svc.peers {
-		p.absence = unasked
-	}
 }
 
 func (svc *Service) hasMessagesBefore(millis int64) bool {
@@ -118,7 +122,8 @@ func (svc *Service) await(since int64, list ...stale.Subscriber) {
 	}
 }
 
-// awaitGroupsOf records the groups that have offsets in a topic on another broker, and lack some here.
+// awaitGroupsOf records the groups that have offsets in a topic on another broker, and lack some here. It does the
+// same for broadcasting consumers.
 func (svc *Service) awaitGroupsOf(addr string, since int64) error {
 	ctx, cancel := context.WithTimeout(svc.o.Registrar.Context(), interval)
 	defer cancel()
@@ -136,7 +141,7 @@ func (svc *Service) awaitGroupsOf(addr string, since int64) error {
 		}
 	}
 	svc.await(since, list...)
-	return nil
+	return svc.oweBroadcastersOf(addr, "", since)
 }
 
 // hasArrived reports whether no queue is left in which a group lacks an offset. A hidden queue may return.

@@ -60,7 +60,7 @@ func (svc *Service) ask(name string, silent map[string]error) (failure error) {
 			silent[q.BrokerName] = svc.startGroupsOf(addr, name, q.ReadQueueNums)
 		}
 		if silent[q.BrokerName] == nil {
-			silent[q.BrokerName] = svc.startBroadcastersOf(addr, name)
+			silent[q.BrokerName] = svc.oweBroadcastersOf(addr, name, svc.firstStoreTime(name))
 		}
 		if err := silent[q.BrokerName]; err != nil {
 			failure = fmt.Errorf("%s: %w", q.BrokerName, err)
@@ -133,8 +133,9 @@ func (svc *Service) hasOffset(addr, group, name string, queues int32) (bool, err
 	return false, nil
 }
 
-// startBroadcastersOf owes the topic's messages here to the broadcasting consumers that only another broker knows.
-func (svc *Service) startBroadcastersOf(addr, name string) error {
+// oweBroadcastersOf owes the messages here from a time in ms on to the broadcasting consumers that only another broker knows,
+// in one topic or with "" in all.
+func (svc *Service) oweBroadcastersOf(addr, name string, since int64) error {
 	var theirs insight.Readers
 	resp, err := svc.call(addr, codec.ReqListReaders, &insight.ReadersHeader{Topic: name})
 	if client.IsResponse(err, codec.RespRequestCodeNotSupported) || client.IsResponse(err, codec.RespNoPermission) {
@@ -148,9 +149,16 @@ func (svc *Service) startBroadcastersOf(addr, name string) error {
 	for _, r := range svc.o.Roster.List(name) {
 		known[r] = true
 	}
-	unknown := slices.DeleteFunc(theirs.List, func(r insight.Reader) bool { return known[r] })
-	_, logical := svc.ownQueues(name)
-	svc.owe(unknown, logical, svc.firstStoreTime(name))
+	unknown := map[string][]insight.Reader{}
+	for _, r := range theirs.List {
+		if !known[r] && svc.isOrdinary(r.Topic) && svc.o.Writable(r.Topic) == nil {
+			unknown[r.Topic] = append(unknown[r.Topic], r)
+		}
+	}
+	for name, readers := range unknown {
+		_, logical := svc.ownQueues(name)
+		svc.owe(readers, logical, since)
+	}
 	return nil
 }
 
