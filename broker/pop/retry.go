@@ -31,7 +31,10 @@ func (s *Service) giveBack(ck *CheckPoint, source codec.PhyOffset, at codec.Queu
 		return nil
 	}
 	if s.own(ck) {
-		if s.o.Hidden != nil && s.o.Hidden(&rec) {
+		// RocketMQ leaves no record of a topic's deletion, so a check point may name a message of the next topic. The offset
+		// alone does not prove that, since archives can hold records of another log.
+		successor := rec.PhyOffset > source && rec.PhyOffset < s.o.Store.MaxPhyOffset() && rec.StoreTimestamp >= ck.PopTime
+		if successor || s.o.Hidden != nil && s.o.Hidden(&rec) {
 			return nil
 		}
 		source = min(source, rec.PhyOffset)
