@@ -30,6 +30,7 @@ type liteTopic struct {
 
 type liteMessage struct {
 	body   string
+	at     codec.PhyOffset
 	sentAt time.Time
 	life   int // grows whenever the lite topic may have expired
 	// ackSent means that the consumer is done with it, and confirmed that the broker has agreed.
@@ -85,12 +86,17 @@ func (c *liteConsumer) send(name string) {
 	out, t := c.newMessage(plain, liteParent, 0), c.topics[name]
 	h, m := out.header(), &liteMessage{body: out.body, sentAt: time.Now(), life: 1}
 	h.Properties.Value = codec.AppendProperty(h.Properties.Value, codec.PropLiteTopic, name)
-	if !succeeded(c.call(client.NewSend(h, []byte(m.body)), "send "+m.body+" to "+name)) {
+	answer := c.call(client.NewSend(h, []byte(m.body)), "send "+m.body+" to "+name)
+	if !succeeded(answer) {
 		return
 	}
-	if len(t.sent) > 0 {
+	if _, m.at = stored(answer); len(t.sent) > 0 {
 		last := t.sent[len(t.sent)-1]
-		if m.life = last.life; time.Since(last.sentAt) >= liteIdleTime {
+		emptied := slices.ContainsFunc(c.brokers, func(b *machine) bool {
+			files := b.logFiles()
+			return len(files) > 0 && files[0] > int64(last.at)
+		})
+		if m.life = last.life; emptied || time.Since(last.sentAt) >= liteIdleTime {
 			m.life++
 		}
 	}
