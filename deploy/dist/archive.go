@@ -93,9 +93,21 @@ func (r release) archive(w io.Writer) error {
 	zipped := gzip.NewWriter(w)
 	t := r.newTar(zipped)
 	t.installation(r.binary(), r.name(), samples())
-	for _, name := range []string{"LICENSE", "README.md", "README.zh-CN.md", "SECURITY.md", "CHANGELOG.md", "docs",
-		"deploy/monitoring", "deploy/helm", "deploy/compose.yaml"} {
-		t.copy(name, r.name()+"/"+name, 0o644)
+	places := map[string]string{}
+	for _, name := range append([]string{"LICENSE", "docs", "deploy/monitoring", "deploy/helm", "deploy/compose.yaml"},
+		topPages...) {
+		places[name] = r.name() + "/" + name
+	}
+	docs, err := newPlacement(places)
+	if err != nil {
+		return err
+	}
+	for _, file := range slices.Sorted(maps.Keys(docs)) {
+		content, err := docs.read(file)
+		if err != nil {
+			return err
+		}
+		t.add(tar.Header{Name: docs[file], Mode: 0o644}, content)
 	}
 	return cmp.Or(t.close(), zipped.Close())
 }

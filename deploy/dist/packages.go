@@ -4,8 +4,11 @@ import (
 	"cmp"
 	"io"
 	"io/fs"
+	"maps"
 	"os"
+	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/goreleaser/nfpm/v2"
@@ -20,6 +23,16 @@ const packageDir = "deploy/package/"
 var configFiles = map[string]string{"standalone": "standalone.conf", "namesrv": "namesrv.conf", "broker": "broker.conf",
 	"controller": "controller.conf", "proxy": "rmq-proxy.json"}
 
+// packagePlacement has the manual and the files for monitoring.
+func packagePlacement() (placement, error) {
+	const doc = "/usr/share/doc/skylark"
+	places := map[string]string{"docs": doc, "LICENSE": doc + "/copyright", "deploy/monitoring": "/usr/share/skylark"}
+	for _, page := range topPages {
+		places[page] = doc + "/" + page
+	}
+	return newPlacement(places)
+}
+
 func (r release) contents() (all files.Contents, err error) {
 	add := func(kind, from, to, owner string, mode fs.FileMode) {
 		all = append(all, &files.Content{Type: kind, Source: from, Destination: to,
@@ -29,15 +42,24 @@ func (r release) contents() (all files.Contents, err error) {
 	for _, name := range scriptNames {
 		add(files.TypeSymlink, "skylark", "/usr/bin/"+name, "root", 0o777)
 	}
-	add(files.TypeFile, "LICENSE", "/usr/share/doc/skylark/copyright", "root", 0o644)
-	// Unlike dpkg, rpm removes only the directories that are listed.
-	add(files.TypeDir, "", "/usr/share/doc/skylark", "root", 0o755)
-	add(files.TypeDir, "", "/usr/share/skylark", "root", 0o755)
-	for _, part := range []string{"manual", "reference", "internals"} {
-		add(files.TypeDir, "", "/usr/share/doc/skylark/"+part, "root", 0o755)
-		add(files.TypeFile, "docs/"+part+"/*", "/usr/share/doc/skylark/"+part+"/", "root", 0o644)
+	docs, err := packagePlacement()
+	if err != nil {
+		return nil, err
 	}
-	add(files.TypeFile, "deploy/monitoring/*", "/usr/share/skylark/", "root", 0o644)
+	dirs := map[string]bool{}
+	for _, file := range slices.Sorted(maps.Keys(docs)) {
+		// Unlike dpkg, rpm removes only the directories that are listed.
+		if dir := path.Dir(docs[file]); !dirs[dir] {
+			dirs[dir] = true
+			add(files.TypeDir, "", dir, "root", 0o755)
+		}
+		content, err := docs.read(file)
+		staged := filepath.Join(r.work, file)
+		if err := cmp.Or(err, os.MkdirAll(filepath.Dir(staged), 0o755), os.WriteFile(staged, content, 0o644)); err != nil {
+			return nil, err
+		}
+		add(files.TypeFile, staged, docs[file], "root", 0o644)
+	}
 	add(files.TypeDir, "", "/var/lib/skylark", "skylark", 0o750)
 	add(files.TypeDir, "", "/etc/skylark", "skylark", 0o750) // a server saves the settings that commands change
 	unit, err := os.ReadFile(packageDir + "skylark.service.in")
