@@ -2,7 +2,7 @@
 // faulty file system and clock, and checks every acknowledged message against a ledger. It consists of tests only.
 // Package group does the same for three brokers that replicate.
 //
-//	make faultsim             5,000 seeds; `make test` runs a few dozen
+//	make faultsim             5,000 seeds; `make test` runs six, and `make test SHORT=` a few dozen
 //	make faultsim SEED=17     one seed, with its steps and the broker's log
 //	make faultsim-mutations   takes fixes out, one at a time, and expects a seed to fail for each
 //
