@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"skylark/internal/chans"
 	"skylark/internal/clock"
 	"skylark/internal/socket"
 	"skylark/reactor"
@@ -97,7 +98,7 @@ func (c *replicaConn) end() {
 	_ = c.sock.Close()
 }
 
-func (c *replicaConn) wakeNow() { signal(c.wakeup) }
+func (c *replicaConn) wakeNow() { chans.Notify(c.wakeup) }
 
 // push sends the log and heartbeats until the connection ends.
 func (c *replicaConn) push() {
@@ -206,12 +207,7 @@ func (c *replicaConn) gather(from store.PhyOffset, budget, frame int) (n int) {
 // rest waits for the sender's next turn; false at the end.
 func (c *replicaConn) rest(timer *time.Timer, p pause) bool {
 	if p == (pause{}) {
-		select {
-		case <-c.stop:
-			return false
-		default:
-			return true
-		}
+		return !chans.Closed(c.stop)
 	}
 	var wakeup chan struct{}
 	if p.state != senderBusy {

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"skylark/internal/chans"
 	"skylark/internal/clock"
 	"skylark/store"
 )
@@ -406,7 +407,7 @@ func (s *AutoSwitchHAService) confirmMajority(live *Live, end store.PhyOffset) s
 	if s.o.FlushedWhere != nil {
 		if flushed := s.o.FlushedWhere(); flushed < min(limit, copies) {
 			limit = flushed
-			signal(s.unflushed)
+			chans.Notify(s.unflushed)
 		}
 	}
 	confirm := s.set.confirmMajority(limit, slaves, live.AllAckInSyncStateSet && !s.set.votes())
@@ -441,14 +442,6 @@ func (s *AutoSwitchHAService) update(change func()) {
 	}
 }
 
-// signal wakes the receiver of c without waiting.
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}
-
 // keepSet maintains the SyncStateSet and the witness file, and drops epochs whose log files have expired.
 func (s *AutoSwitchHAService) keepSet() {
 	tick := s.o.Clock.NewTicker(setInterval)
@@ -471,7 +464,7 @@ func (s *AutoSwitchHAService) keepSet() {
 	}
 }
 
-func (s *AutoSwitchHAService) lookSoon() { signal(s.look) }
+func (s *AutoSwitchHAService) lookSoon() { chans.Notify(s.look) }
 
 // lookNow asks for a change of the SyncStateSet where it is due.
 func (s *AutoSwitchHAService) lookNow() {

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"skylark/codec"
+	"skylark/internal/chans"
 	"skylark/internal/shared/storeerr"
 	"skylark/internal/tablelog"
 )
@@ -57,7 +58,7 @@ func (l *Log) invalidate() error {
 	l.complete.Store(false)
 	if l.leading.Load() {
 		l.writer.wantSnapshot = true
-		signal(l.changed)
+		chans.Notify(l.changed)
 	}
 	if l.imageAt = l.at; l.polling {
 		return l.removeCheckpoint()

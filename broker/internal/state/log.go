@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"skylark/codec"
+	"skylark/internal/chans"
 	"skylark/internal/clock"
 	"skylark/internal/tablelog"
 	"skylark/internal/vfs"
@@ -65,13 +66,6 @@ func (l *Log) Logging() bool { return l != nil && l.logging.Load() }
 // Leading reports whether changes of the tables are appended to the log.
 func (l *Log) Leading() bool { return l.Logging() && l.leading.Load() }
 
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}
-
 // watch makes the broker logging. mu is held.
 func (l *Log) watch() {
 	if l.logging.Load() {
@@ -81,7 +75,7 @@ func (l *Log) watch() {
 		t.Watch(func() {
 			if bit := uint32(1) << id; l.dirty.Load()&bit == 0 {
 				l.dirty.Or(bit)
-				signal(l.changed)
+				chans.Notify(l.changed)
 			}
 		})
 	}
@@ -118,7 +112,7 @@ func (l *Log) Lead() error {
 	l.own = batch{}
 	l.queue.reset(l.writer.end)
 	l.leading.Store(true)
-	signal(l.changed)
+	chans.Notify(l.changed)
 	return nil
 }
 
@@ -129,13 +123,13 @@ func (l *Log) Follow() {
 	l.catchUp()
 	if l.leading.Swap(false) {
 		l.writer, l.stale = writer{}, true
-		signal(l.urgent) // those who wait are refused
+		chans.Notify(l.urgent) // those who wait are refused
 	}
 	l.report(l.retryTables())
 }
 
 // Arrived tells that a state record can be read. It does not wait.
-func (l *Log) Arrived() { signal(l.arrived) }
+func (l *Log) Arrived() { chans.Notify(l.arrived) }
 
 // CatchUp applies the confirmed records now, unless this broker leads.
 func (l *Log) CatchUp() {

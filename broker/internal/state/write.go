@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"skylark/codec"
+	"skylark/internal/chans"
 	"skylark/internal/clock"
 	"skylark/store"
 )
@@ -79,7 +80,7 @@ func (l *Log) Append(barrier bool, done func(end codec.PhyOffset, err error)) {
 	case barrier || q.busy || l.dirty.Load() != 0:
 		q.waiters, q.barrier = append(q.waiters, done), q.barrier || barrier
 		q.mu.Unlock()
-		signal(l.urgent)
+		chans.Notify(l.urgent)
 		return
 	}
 	q.mu.Unlock()
@@ -124,7 +125,7 @@ func (l *Log) Write(stop <-chan struct{}) {
 		due = due.Add(recordGap)
 		if !l.flush() {
 			l.pause(retryPause, l.urgent, stop)
-			signal(l.urgent)
+			chans.Notify(l.urgent)
 		}
 	}
 }
