@@ -120,20 +120,21 @@ func (w *Walker) Next(end codec.PhyOffset, d *record.Dispatch) (bool, error) {
 		}
 		w.warm(pos, limit)
 		b := w.mf.Data()[pos:limit:limit]
-		if d.Read(b, w.At) {
-			w.At += codec.PhyOffset(d.Size)
-			return true, nil
+		if !d.Read(b, w.At) {
+			rec, err := codec.ParseRecord(b, false)
+			if err != nil {
+				return false, w.SkipDamage(end, err)
+			}
+			if rec.IsBlank() {
+				w.At = fileEnd
+				continue
+			}
+			d.From(&rec, w.At)
 		}
-		rec, err := codec.ParseRecord(b, false)
-		if err != nil {
-			return false, w.SkipDamage(end, err)
+		if d.Copied {
+			d.CheckCopy(b)
 		}
-		if rec.IsBlank() {
-			w.At = fileEnd
-			continue
-		}
-		d.From(&rec, w.At)
-		w.At += codec.PhyOffset(rec.TotalSize)
+		w.At += codec.PhyOffset(d.Size)
 		return true, nil
 	}
 	return false, nil

@@ -196,9 +196,6 @@ func (t *Table) numberBehind(d *record.Dispatch, topic []byte, queueID int32, q,
 		return
 	}
 	cq := t.findOrCreate(string(topic), queueID)
-	if d.Copied && q != cq.Next.Load() && t.misnamed(d) {
-		return
-	}
 	if q == 0 || d.KeepsOffset(q) { // the queue may still have the entries of a deleted topic, which this record replaces
 		cq.Next.Set(0)
 	}

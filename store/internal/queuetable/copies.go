@@ -1,20 +1,17 @@
 package queuetable
 
 import (
-	"skylark/codec"
 	"skylark/store/internal/queue"
 	"skylark/store/internal/record"
 )
 
 // beginWithCopy empties a queue that the copy at queue offset q cannot continue. A queue without records may have been begun
 // elsewhere by a copy that was cut off. One with records belongs to a topic whose deletion is not applied yet, since a
-// master writes the copies of a queue in order and without holes. The copy's mark rules out that q is merely damaged.
+// master writes the copies of a queue in order and without holes. The walk has verified the copy's checksum. Without
+// one, only its mark rules out that q is merely damaged.
 func (cq *Queue) beginWithCopy(q int64, d *record.Dispatch) error {
 	_, end := cq.Bounds()
 	last := cq.maxPhy.Load()
-	if q != end && int64(d.PhyOffset) >= last && cq.topic.table.misnamed(d) {
-		return orderError(cq, q, end)
-	}
 	misplaced := last < 0 && (q < end || cq.batch == nil && q > end && end > 0)
 	deleted := last >= 0 && int64(d.PhyOffset) >= last && d.KeepsOffset(q) &&
 		(q < end || cq.batch == nil && q-end > maxHoleEntries)
@@ -23,20 +20,6 @@ func (cq *Queue) beginWithCopy(q int64, d *record.Dispatch) error {
 	}
 	cq.topic.table.generation.Add(1)
 	return cq.restart()
-}
-
-// misnamed tells that a record's checksum is wrong although its body is intact, so that it may name the wrong place.
-func (t *Table) misnamed(d *record.Dispatch) bool {
-	if !record.ClaimsChecksum(d.Properties) {
-		return false
-	}
-	b, mf, ok := t.cl.Slice(d.PhyOffset, d.Size)
-	if !ok {
-		return false
-	}
-	defer mf.Release()
-	rec, err := codec.ParseRecord(b, true)
-	return err == nil && !record.IsSealed(&rec, b)
 }
 
 // appendFiller gives the offsets [from, to) the entry of one record. Blank entries would do for this store, but Java cannot

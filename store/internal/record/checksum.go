@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"skylark/codec"
+	"skylark/internal/recmark"
 	"skylark/store/internal/base"
 )
 
@@ -97,15 +98,25 @@ func Seal(rec []byte) {
 
 // IsSealed reports whether rec, which was parsed from the start of b, ends in the right checksum.
 func IsSealed(rec *codec.Record, b []byte) bool {
-	if len(rec.Properties) < ChecksumBytes {
-		return false
+	return hasChecksum(rec.Properties) && matches(b[:rec.TotalSize])
+}
+
+func hasChecksum(props []byte) bool {
+	return len(props) >= ChecksumBytes && bytes.HasPrefix(props[len(props)-ChecksumBytes:], []byte(checksumName))
+}
+
+func matches(rec []byte) bool {
+	end := checksumOf(rec)
+	return bytes.Equal(rec[len(rec)-ChecksumBytes:], end[:])
+}
+
+// CheckCopy verifies the copy that d was read from, at the start of b. If its checksum is wrong, its topic and queue may be too,
+// so d becomes a loss without a place.
+func (d *Dispatch) CheckCopy(b []byte) {
+	if hasChecksum(d.Properties) && !matches(b[:d.Size]) {
+		*d = Dispatch{Topic: []byte(unknownTopic), PhyOffset: d.PhyOffset, Size: d.Size, Copied: true,
+			SysFlag: codec.SysFlagTransactionRollback}
 	}
-	b = b[:rec.TotalSize]
-	if !bytes.HasPrefix(b[len(b)-ChecksumBytes:], []byte(checksumName)) {
-		return false
-	}
-	end := checksumOf(b)
-	return bytes.Equal(b[len(b)-ChecksumBytes:], end[:])
 }
 
 // Check says how much of a record Parse verifies. Each level includes the ones before it.
@@ -114,7 +125,7 @@ type Check uint8
 const (
 	CheckLengths Check = iota
 	CheckState         // the whole of a state record, which must be sealed
-	CheckBody          // the body of any record
+	CheckBody          // the body of any record, and the whole of a sealed copy
 	CheckWhole         // the whole of any record that claims a checksum
 )
 
@@ -147,6 +158,7 @@ func Parse(b []byte, check Check) (codec.Record, error) {
 	}
 	switch {
 	case string(rec.Topic) == codec.StateTopic && !IsTombstone(&rec),
+		check == CheckBody && recmark.Of(&rec).IsCopy() && hasChecksum(rec.Properties),
 		(check == CheckWhole || resembles(rec.Topic, codec.StateTopic)) && ClaimsChecksum(rec.Properties):
 		if !IsSealed(&rec, b) {
 			return codec.Record{}, errChecksum
