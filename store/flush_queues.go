@@ -125,7 +125,7 @@ func (s *flushConsumeQueueService) thorough() error { return s.thoroughUnless(ni
 func (s *flushConsumeQueueService) thoroughUnless(stop <-chan struct{}) error {
 	cuts := s.reput.cl.Cuts()
 	at, where := s.reput.dispatched.Load(), s.reput.where()
-	lost := s.repairs.UnknownEnds()
+	lost := s.repairs.PassedRanges()
 	if err := errors.Join(s.table.FlushAll(at), s.index.Flush()); err != nil {
 		return err
 	}

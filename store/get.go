@@ -11,6 +11,7 @@ import (
 	"skylark/store/internal/mapped"
 	"skylark/store/internal/queue"
 	"skylark/store/internal/record"
+	"skylark/store/internal/recovery"
 	"skylark/zerocopy"
 )
 
@@ -77,6 +78,7 @@ func (r *reads) recent(nowMillis, end int64) int64 {
 //	nothing passed the filter        GetNoMatchedMessage    behind the last entry looked at
 //	records are gone from the log    GetMessageWasRemoving  behind them
 //	an entry waits for its repair    GetNoMatchedMessage    that entry
+//	a repair may bring earlier ones  GetNoMatchedMessage    offset (ours, for offset < min; see MinOffset)
 //	the range is not in memory       GetCold                offset (ours; only without AllowCold)
 //	an archive cannot be read        GetUnavailable         offset (ours)
 //	an archive may number the queue  GetUnavailable         offset (ours, on a master; at 0 only Err is set, with AllowCold)
@@ -100,8 +102,12 @@ func (s *MessageStore) Get(req *GetRequest, res *GetResult) {
 	res.NextOffset, res.MinOffset, res.MaxOffset, res.HiddenEnd = 0, 0, 0, 0
 	cq := s.queues.Lookup(req.Topic, req.QueueID)
 	var start, end int64
+	awaited := false
 	if cq != nil {
-		start, end = cq.Bounds()
+		if start, end = cq.Bounds(); int64(req.Offset) < start {
+			_, awaited = s.repairs.AwaitsFront(cq)
+			start, end = cq.Bounds()
+		}
 	}
 	if end == 0 && (req.Offset > 0 || req.AllowCold) && !s.Following() { // an archive makes a queue before it numbers it
 		if res.Err = s.archives.unnumbered(req.Topic, req.QueueID); res.Err != nil && req.Offset > 0 {
@@ -139,7 +145,27 @@ func (s *MessageStore) Get(req *GetRequest, res *GetResult) {
 			s.getArchived(a, cq, req, res)
 		}
 	}
+	if awaited && int64(req.Offset) < start {
+		s.holdAtFront(cq, req, res, floor, start)
+	}
 	s.stats.got(res)
+}
+
+// holdAtFront keeps a read from being moved up to the queue's first entry, at start; see awaitedFront.
+func (s *MessageStore) holdAtFront(cq queue.Queue, req *GetRequest, res *GetResult, floor, start int64) {
+	if int64(res.MinOffset) >= start {
+		res.MinOffset = QueueOffset(floor)
+	}
+	switch {
+	case req.Offset < res.MinOffset:
+		res.NextOffset = res.MinOffset
+	case res.Count > 0 || int64(res.NextOffset) < start: // an archive has answered
+	case !req.AllowCold:
+		res.Status, res.NextOffset = GetCold, req.Offset
+	default:
+		res.Status, res.NextOffset = GetNoMatchedMessage, req.Offset
+		s.repairs.RepairEntry(cq, recovery.BeforeFront, !req.NoPause)
+	}
 }
 
 // maxRepairs bounds the repairs that one read waits for.

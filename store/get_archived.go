@@ -74,13 +74,22 @@ type collected struct{}
 
 func (collected) Release() {}
 
+var errFrontAwaited = errors.New("store: messages between the archive and the queue may wait for a replica's copy")
+
 // SearchByTime is OffsetByTime that reports an archive which cannot be read. The offset is then not behind the right one.
 func (s *MessageStore) SearchByTime(topic string, queueID int32, millis int64, b Boundary) (QueueOffset, error) {
 	cq := s.queues.Lookup(topic, queueID)
 	if cq == nil {
 		return 0, nil
 	}
+	first, awaited := s.awaitedFront(cq, 0)
+	start, _ := cq.Bounds()
 	offset, err := s.searchByTime(cq, millis, b == BoundaryUpper)
+	if awaited && offset == QueueOffset(start) { // the lost messages have no times
+		if offset = QueueOffset(first); s.firstFrom(cq, 0) < start {
+			err = errors.Join(err, errFrontAwaited)
+		}
+	}
 	if cq.Info().Floor() != nil {
 		offset = max(offset, s.MinOffset(topic, queueID))
 	}

@@ -30,9 +30,18 @@ func (s *MessageStore) QueueEntries(topic string, queueID int32, from QueueOffse
 }
 
 // AwaitedEntry returns the entry of a damaged message at which reads wait for a replica's copy, and which QueueEntries
-// therefore leaves out. It asks no replica, but may wait for the disk.
+// therefore leaves out. Before a queue's first entry, it is a blank one that points to the loss. It asks no replica, but may
+// wait for the disk.
 func (s *MessageStore) AwaitedEntry(topic string, queueID int32, q QueueOffset) (QueueEntry, bool) {
 	cq, e, ok := s.messageEntry(topic, queueID, q)
+	if front := s.queues.Lookup(topic, queueID); !ok && front != nil {
+		p, awaited := s.repairs.AwaitsFront(front)
+		start, _ := front.Bounds()
+		archive, first := s.archives.next(topic, queueID, int64(q))
+		if awaited && int64(q) < start && (archive == nil || first >= start) {
+			return QueueEntry{PhyOffset: PhyOffset(p), Size: queue.BlankEntrySize}, true
+		}
+	}
 	if !ok || !s.repairs.WaitsAt(cq.Info().QueueKey, e) {
 		return QueueEntry{}, false
 	}

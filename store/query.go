@@ -16,13 +16,30 @@ import (
 const maxKeyReads = 4096
 
 // MinOffset is the first offset of a queue that can be consumed, 0 for an unknown queue. Equal to MaxOffset it means that
-// all messages have expired.
+// all messages have expired. While a replica may still supply earlier messages, it is not behind them.
 func (s *MessageStore) MinOffset(topic string, queueID int32) QueueOffset {
 	if cq := s.queues.Lookup(topic, queueID); cq != nil {
 		_, end := cq.Bounds()
-		return QueueOffset(s.firstFrom(cq, s.floorOffset(cq, end)))
+		floor := s.floorOffset(cq, end)
+		if first, awaited := s.awaitedFront(cq, floor); awaited {
+			return QueueOffset(first)
+		}
+		return QueueOffset(s.firstFrom(cq, floor))
 	}
 	return 0
+}
+
+// awaitedFront tells that reads before a queue's first entry have to wait, because a lost record may belong there. Nothing
+// says at which offset, so the queue counts as beginning at the floor, unless an archive has its beginning.
+func (s *MessageStore) awaitedFront(cq queue.Queue, floor int64) (first int64, awaited bool) {
+	if _, awaited = s.repairs.AwaitsFront(cq); !awaited {
+		return 0, false
+	}
+	start, _ := cq.Bounds()
+	if first = s.firstFrom(cq, floor); first >= start {
+		first = floor
+	}
+	return first, first < start
 }
 
 // firstFrom is the first offset from one on that a queue or an archive has.

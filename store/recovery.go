@@ -76,7 +76,7 @@ func (s *MessageStore) loadFiles(end int64) error {
 
 // recoverQueues brings queues and index in line with the log. The index catches up in the background, after Start.
 func (s *MessageStore) recoverQueues(in *recovery.Inspection) error {
-	shown, err := s.queues.Restore(in.QueueRecovery(s.repairs.RepairLog))
+	shown, err := s.queues.Restore(in.QueueRecovery(s.repairs))
 	if err != nil {
 		return err
 	}

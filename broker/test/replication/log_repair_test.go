@@ -68,6 +68,36 @@ func TestQuorumRestoresAMissingLogFile(t *testing.T) {
 	require.FileExists(t, name)
 }
 
+func TestSlaveKeepsConsumersBeforeTheLostFirstRecordsOfAQueue(t *testing.T) {
+	_, master, slave, other := StartQuorum(t, "mappedFileSizeCommitLog=65536\nmaxMessageSize=8192\nflushDiskType=SYNC_FLUSH\n"+
+		"offsetCheckInSlave=true\n")
+	master.CreateGroup("G", nil)
+	for master.Store().MaxPhyOffset() < 80<<10 {
+		master.MustSend("T", 0, "", strings.Repeat("x", 4000))
+	}
+	for range 40 {
+		master.MustSend("T", 1, "", strings.Repeat("x", 4000))
+	}
+	slave.WaitQueue("T", 1, 40)
+	for _, b := range []*Instance{slave, other, master} {
+		b.Stop()
+	}
+	require.NoError(t, os.Remove(filepath.Join(slave.Setup.Dir, "commitlog", "00000000000000065536")))
+	require.NoError(t, os.RemoveAll(filepath.Join(slave.Setup.Dir, "consumequeue", "T", "1")))
+	slave = Start(t, slave.Setup)
+	require.Equal(t, "0", slave.MustCall(codec.ReqGetMinOffset,
+		&codec.TopicQueueRequestHeader{Topic: "T", QueueID: 1}, nil).Get("offset"))
+	require.Equal(t, "0", slave.MustCall(codec.ReqSearchOffsetByTimestamp,
+		&codec.SearchOffsetRequestHeader{Topic: "T", QueueID: 1, Timestamp: 1}, nil).Get("offset"))
+	resp := slave.Do(PullRequest("G", "T", 1, 0, 0))
+	require.EqualValues(t, codec.RespPullRetryImmediately, resp.Code, resp.Remark)
+	require.Equal(t, []string{"0", "0"}, []string{resp.Get("nextBeginOffset"), resp.Get("minOffset")})
+	Start(t, master.Setup)
+	Start(t, other.Setup)
+	slave.Eventually(func() bool { return !slave.Store().AwaitsQueueEnds() })
+	require.Len(t, slave.All("T", 1), 40)
+}
+
 // An export, a tail or a resend that took the wait for the end of the queue would leave out all later messages.
 func TestToolReportsThatARecordAwaitsItsRepair(t *testing.T) {
 	p := StartClassicPair(t, "", "")

@@ -134,6 +134,8 @@ type Recovery struct {
 	LostEnds map[base.QueueKey]checkpoint.QueueMark
 	// RepairLog buries the damage in an earlier part of the log. It must be called before that is walked.
 	RepairLog func(from, to int64) error
+	// LostBefore tells, also after the recovery, that records before an offset may come back from a replica.
+	LostBefore func(phyOffset int64) bool
 }
 
 // Recovered says how far the queues reach after recovery.

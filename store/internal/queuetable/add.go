@@ -38,7 +38,7 @@ func (t *Table) AddRestored(d *record.Dispatch, dispatched bool, added queue.Add
 	add := func(topic []byte, queueID int32, q, count int64) error {
 		if cq := t.findBytes(topic, queueID); cq != nil {
 			if _, end := cq.Bounds(); q < end || int64(d.PhyOffset) < cq.maxPhy.Load() {
-				return nil
+				return t.prepend(cq, d, q)
 			}
 		}
 		free := true

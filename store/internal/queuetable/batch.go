@@ -1,6 +1,7 @@
 package queuetable
 
 import (
+	"math"
 	"sync/atomic"
 
 	"skylark/store/internal/base"
@@ -132,9 +133,9 @@ func (cq *Queue) keepPlaces(e *queue.Entry) error {
 	if e.Base <= from || e.End() <= last {
 		return nil
 	} else if last < 0 { // most queues without records have merely expired
-		from = max(from, e.Base-cq.perSegment())
+		from = max(from, e.Base-cq.entries.part.FileBytes(cq.topic.table.o)/cq.unit())
 	}
-	if last < 0 && !cq.topic.table.mayLackFront(e) || e.Base-from > maxHoleEntries {
+	if last < 0 && !cq.mayLackFront(e.PhyOffset) || e.Base-from > maxHoleEntries {
 		return nil
 	}
 	blank := queue.Entry{Ref: queue.Ref{PhyOffset: max(last, 0), Size: queue.BlankEntrySize},
@@ -154,16 +155,11 @@ func (cq *Queue) keepPlaces(e *queue.Entry) error {
 	return nil
 }
 
-// mayLackFront tells that the records before the first entry of a queue may be lost rather than expired: the log has its
-// first file, or lacks one before the record. A mirror's queue begins anywhere.
-func (t *Table) mayLackFront(e *queue.Entry) bool {
-	if e.IsBlank() || t.cl.OwnTime(e.PhyOffset) < 0 {
-		return false
+// mayLackFront tells that a batch queue needs places before its first record, which is at an offset unless that is not
+// positive. Its entries are numbered in turn, so it cannot get them later as a plain queue does.
+func (cq *Queue) mayLackFront(first int64) bool {
+	if first <= 0 {
+		first = math.MaxInt64
 	}
-	for p := int64(t.cl.MinOffset()); p < e.PhyOffset; p += t.cl.Files.FileSize {
-		if p == 0 || t.cl.Files.Find(p) == nil {
-			return true
-		}
-	}
-	return false
+	return cq.batch != nil && cq.topic.table.lostBefore(first)
 }

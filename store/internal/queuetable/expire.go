@@ -113,7 +113,7 @@ func (t *Table) dropExpired(queues []*Queue) error {
 	t.ioMu.Lock()
 	defer t.ioMu.Unlock()
 	for _, cq := range queues {
-		if !cq.topic.deleted.Load() {
+		if !cq.topic.deleted.Load() && !cq.mayLackFront(cq.minPhy.Load()) {
 			changes = cq.entries.dropBefore(cq.minOffset.Load()*cq.unit(), cq.dropExpiredUnits(changes))
 		}
 	}

@@ -43,7 +43,11 @@ func (cq *Queue) appendLastBlank(end int64) error {
 	blank := queue.Ref{Size: queue.LastBlankSize}
 	if cq.batch != nil {
 		defer cq.minPhy.Store(-1) // or it would count as a message while the log begins at 0
-		return cq.appendBatch(&queue.Entry{Ref: blank, Base: end - 1, Count: 1})
+		last := queue.Entry{Ref: blank, Base: end - 1, Count: 1}
+		if err := cq.keepPlaces(&last); err != nil {
+			return err
+		}
+		return cq.appendBatch(&last)
 	}
 	if err := cq.startAt(end - 1); err != nil {
 		return err

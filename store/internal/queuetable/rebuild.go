@@ -188,9 +188,12 @@ func (t *Table) rebuildDamaged(end codec.PhyOffset) error {
 // queue has, and drops new ones before it.
 func (cq *Queue) numberOn(mark checkpoint.QueueMark) error {
 	if cq.batch != nil {
-		if cq.batch.from = mark.Next; cq.maxOffset.Load() == 0 || cq.batch.max.Load() >= mark.Next {
+		cq.batch.from = mark.Next
+		if cq.maxOffset.Load() == 0 && !cq.mayLackFront(mark.MaxPhy) || cq.batch.max.Load() >= mark.Next {
 			cq.renumber()
 			return nil
+		} else if cq.maxOffset.Load() == 0 {
+			return cq.appendLastBlank(mark.Next)
 		}
 		defer cq.maxPhy.Store(cq.maxPhy.Load())
 		last := queue.Entry{Ref: queue.Ref{PhyOffset: cq.maxPhy.Load(), Size: queue.LastBlankSize}, Base: mark.Next - 1, Count: 1}

@@ -19,7 +19,7 @@ import (
 // by a walk from its first missing entry on.
 func (t *Table) Restore(r queue.Recovery) (none queue.Recovered, err error) {
 	defer func() { t.restored, err = true, cmp.Or(err, t.readErrorSince(nil)) }()
-	t.foreign, t.loaded, t.recovering = r.Foreign, r.Marks, true
+	t.foreign, t.loaded, t.recovering, t.lostBefore = r.Foreign, r.Marks, true, r.LostBefore
 	t.deleted.replace(r.Marks.Deleted)
 	t.flushedTo.Store(r.Marks.Dispatched)
 	if err = t.backend.Purge(); err == nil && !t.adoptMarks(r) {

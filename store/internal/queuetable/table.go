@@ -65,6 +65,8 @@ type Table struct {
 	generation atomic.Uint64
 	// repairLog has the damage in the log from an offset on buried, before recovery walks there.
 	repairLog func(from codec.PhyOffset) error
+	// lostBefore is queue.Recovery.LostBefore.
+	lostBefore func(phyOffset int64) bool
 	// dispatchLiving is the livingDispatch of this start.
 	dispatchLiving func(d *record.Dispatch) error
 
@@ -103,7 +105,7 @@ func New(o *base.Settings, backend queue.Backend, cl *commitlog.Log, c *checkpoi
 	indexMarks func() ([]checkpoint.IndexMark, codec.PhyOffset),
 ) *Table {
 	t := &Table{o: o, log: o.Log, cl: cl, backend: backend, mark: checkpoint.NewQueues(o.FS, o.RootDir), checkpoint: c,
-		indexMarks: indexMarks, repairLog: func(codec.PhyOffset) error { return nil }}
+		indexMarks: indexMarks, repairLog: func(codec.PhyOffset) error { return nil }, lostBefore: func(int64) bool { return false }}
 	t.mapper, _ = backend.(queue.Mapper)
 	t.buffered.Store(t.mapper == nil)
 	return t

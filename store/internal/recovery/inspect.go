@@ -250,9 +250,9 @@ func (in *Inspection) refuseLoss() error {
 }
 
 // QueueRecovery is what the queues need to know.
-func (in *Inspection) QueueRecovery(repairLog func(from, to int64) error) queue.Recovery {
+func (in *Inspection) QueueRecovery(r *Repairer) queue.Recovery {
 	return queue.Recovery{Marks: in.Marks, Clean: in.Clean && len(in.RocksDB) == 0, Foreign: in.Foreign, Rebuild: in.Rebuild,
-		Inspected: codec.PhyOffset(in.From), LostEnds: in.lostEnds, RepairLog: repairLog}
+		Inspected: codec.PhyOffset(in.From), LostEnds: in.lostEnds, RepairLog: r.RepairLog, LostBefore: r.LostBefore}
 }
 
 // Inspect is the part of Open that can refuse. It writes nothing.

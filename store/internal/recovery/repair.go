@@ -47,7 +47,7 @@ type Repairer struct {
 	// ReplayedFrom is the lowest offset that recovery has walked for the queues.
 	ReplayedFrom int64
 	// savedEnds is the content of the file endsName.
-	savedEnds []base.Range
+	savedEnds []PassedRange
 
 	mu       sync.Mutex
 	source   ReplicaSource
@@ -61,6 +61,8 @@ type Repairer struct {
 	failure  error     // of the last attempt to get a copy
 
 	settled atomic.Pointer[chan struct{}] // see settle
+	// anyWanted is false only while wanted is empty, so that the reads of an intact store take no lock.
+	anyWanted atomic.Bool
 
 	damagedRecords, restoredBytes, rebuiltEntries, restorations atomic.Int64
 }

@@ -14,35 +14,48 @@ import (
 	"skylark/store/internal/record"
 )
 
-// endsName lists the lost ranges in which a queue may end without knowing it. Once the checkpoint has passed them, the log
-// alone does not tell them from those that were lost after their dispatch.
+// endsName lists the lost ranges in which a queue may begin or end without knowing it. Once the checkpoint has passed them,
+// the log alone does not tell them from those that were lost after their dispatch.
 const endsName = "queueEnds.lost"
 
-// UnknownEnds returns those ranges. Without StopAtLoss they are given up for good, since their offsets may be reused.
-func (r *Repairer) UnknownEnds() (list []base.Range) {
+// PassedRange is one of those ranges.
+type PassedRange struct {
+	base.Range
+	// EndsGivenUp means that only the beginnings of queues still wait for it.
+	EndsGivenUp bool `json:",omitempty"`
+}
+
+// PassedRanges returns them. Without StopAtLoss there are none, and the ends are given up for good, since their offsets may
+// be reused.
+func (r *Repairer) PassedRanges() (list []PassedRange) {
 	if !r.stopsAtLoss() {
 		r.GiveUpQueueEnds()
+		return nil
 	}
 	start := int64(r.cl.MinOffset())
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, w := range r.wanted {
-		if w.dispatched && !w.hopeless && w.To > start {
-			list = append(list, w.Range)
+		if w.passed != notPassed && !w.hopeless && w.To > start {
+			list = append(list, PassedRange{w.Range, w.passed != hidesEnds})
 		}
 	}
 	return list
 }
 
+func (r *Repairer) unknownEnds() []PassedRange {
+	return slices.DeleteFunc(r.PassedRanges(), func(in PassedRange) bool { return in.EndsGivenUp })
+}
+
 // AwaitsQueueEnds is MessageStore.AwaitsQueueEnds.
-func (r *Repairer) AwaitsQueueEnds() bool { return len(r.UnknownEnds()) > 0 }
+func (r *Repairer) AwaitsQueueEnds() bool { return len(r.unknownEnds()) > 0 }
 
 // GiveUpQueueEnds is MessageStore.GiveUpQueueEnds.
 func (r *Repairer) GiveUpQueueEnds() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for i := range r.wanted {
-		r.wanted[i].dispatched = false
+		r.wanted[i].passed = min(r.wanted[i].passed, hidesFronts)
 	}
 }
 
@@ -50,8 +63,10 @@ func byStart(a, b base.Range) int {
 	return cmp.Or(cmp.Compare(a.From, b.From), cmp.Compare(a.To, b.To))
 }
 
-func (r *Repairer) endsFile() persist.File[[]base.Range] {
-	parse := func(data []byte) (list []base.Range, err error) {
+func byRange(a, b PassedRange) int { return byStart(a.Range, b.Range) }
+
+func (r *Repairer) endsFile() persist.File[[]PassedRange] {
+	parse := func(data []byte) (list []PassedRange, err error) {
 		text, ok := persist.HexLine.Open(data)
 		if !ok {
 			return nil, errors.New("wrong checksum")
@@ -59,12 +74,12 @@ func (r *Repairer) endsFile() persist.File[[]base.Range] {
 		err = json.Unmarshal(text, &list)
 		return list, err
 	}
-	return persist.File[[]base.Range]{FS: r.o.FS, Path: path.Join(r.o.RootDir, endsName), Parse: parse}
+	return persist.File[[]PassedRange]{FS: r.o.FS, Path: path.Join(r.o.RootDir, endsName), Parse: parse}
 }
 
-// SaveQueueEnds saves what UnknownEnds has returned before a flush of the queues. It comes behind the marks, since only
+// SaveQueueEnds saves what PassedRanges has returned before a flush of the queues. It comes behind the marks, since only
 // these keep the entries of a restored range, and before the checkpoint, which may pass a lost one. Calls must not overlap.
-func (r *Repairer) SaveQueueEnds(list []base.Range) (err error) {
+func (r *Repairer) SaveQueueEnds(list []PassedRange) (err error) {
 	switch file := r.endsFile(); {
 	case slices.Equal(list, r.savedEnds):
 	case len(list) == 0:
@@ -86,12 +101,12 @@ func (r *Repairer) LoadQueueEnds() error {
 	saved, end := r.endsFile().Read(persist.Main), r.cl.RecordBoundary()
 	if r.savedEnds = saved.Value; saved.Err != nil && !saved.Missing() {
 		r.o.Log.Warn("the whole commit log is searched for lost records", "err", saved.Err)
-		r.savedEnds = []base.Range{{From: int64(r.cl.MinOffset()), To: end}}
+		r.savedEnds = []PassedRange{{Range: base.Range{From: int64(r.cl.MinOffset()), To: end}}}
 	}
 	log := commitlog.NewReader(r.o, record.CheckLengths)
 	defer log.Files.Close()
 	var walked int64
-	for _, in := range slices.SortedFunc(slices.Values(r.savedEnds), byStart) {
+	for _, in := range slices.SortedFunc(slices.Values(r.savedEnds), byRange) {
 		walk := base.Range{From: in.From, To: min(in.To, end)}
 		if !log.Intact(in.From) { // it is damaged or missing, or no record boundary any more after a cut
 			walk.From = log.Files.FileStart(in.From)
@@ -104,11 +119,13 @@ func (r *Repairer) LoadQueueEnds() error {
 			r.AwaitReplica(a)
 			walked = a.end
 		}
-		r.noteDispatched(in)
+		if r.notePassed(in.Range, hidesFronts); !in.EndsGivenUp {
+			r.notePassed(in.Range, hidesEnds)
+		}
 	}
-	list := r.UnknownEnds()
+	list := r.PassedRanges()
 	if r.stopsAtLoss() { // the entries that were added just now are not durable
-		list = slices.SortedFunc(slices.Values(append(list, r.savedEnds...)), byStart)
+		list = slices.SortedFunc(slices.Values(append(list, r.savedEnds...)), byRange)
 	}
 	if err := r.SaveQueueEnds(slices.Compact(list)); !base.IsDiskFull(err) { // then the next flush tries again
 		return err

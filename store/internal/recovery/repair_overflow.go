@@ -30,7 +30,7 @@ func (r *Repairer) makeRoom() {
 			list = append(list, w)
 		} else {
 			*last = wantedRange{Range: base.Range{From: last.From, To: max(last.To, w.To)}, unexamined: true,
-				until: max(last.until, w.until), dispatched: last.dispatched || w.dispatched}
+				until: max(last.until, w.until), passed: max(last.passed, w.passed)}
 		}
 	}
 	r.wanted = list
@@ -78,7 +78,7 @@ func (r *Repairer) examine(w wantedRange, merges int) error {
 	}
 	found := w.outside(front)
 	for _, l := range a.lost {
-		found = append(found, r.tombstoneAt(l.Range, false))
+		found = append(found, r.tombstoneAt(l.Range, notPassed))
 	}
 	for _, d := range a.damage {
 		found = append(found, wantedRange{Range: d.Range})
@@ -99,7 +99,7 @@ func (r *Repairer) examine(w wantedRange, merges int) error {
 	w = r.wanted[i]
 	r.wanted = slices.Delete(r.wanted, i, i+1)
 	for _, part := range found {
-		part.until, part.dispatched = w.until, w.dispatched
+		part.until, part.passed = w.until, w.passed
 		r.wantLocked(part)
 	}
 	return nil

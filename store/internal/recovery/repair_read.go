@@ -20,6 +20,9 @@ const (
 	repairPause = 200 * time.Millisecond
 )
 
+// BeforeFront stands for the entry of a read that waits because of AwaitsFront.
+const BeforeFront = -1
+
 // RepairEntry is called by a read that cannot get past the i-th entry of a queue. It returns true if the read should
 // try again now. It waits for the disk. If eager, which says that the reader repeats a failed read at once, it also waits a
 // moment for the replicas.
@@ -38,7 +41,7 @@ func (r *Repairer) RepairEntry(cq queue.Queue, i int64, eager bool) bool {
 	if errors.Is(err, errAwaitsReplica) {
 		r.noteStalled(cq.Info().QueueKey)
 		r.reportWait(&r.reportedAt, "a queue waits", "topic", cq.Info().Topic, "queueId", cq.Info().QueueID,
-			"queueOffset", cq.At(i).Base)
+			"queueOffset", cq.At(max(i, 0)).Base)
 	}
 	<-r.turn
 	if err == nil || errors.Is(err, base.ErrStoreChanged) {
@@ -74,6 +77,10 @@ var errAwaitsReplica = errors.New("store: a replica may have a copy")
 // becomes a blank one.
 func (r *Repairer) repairAround(cq queue.Queue, i int64) error {
 	t := r.queues
+	if from, ok := r.AwaitsFront(cq); ok && i == BeforeFront {
+		r.askFor(base.Range{To: from + 1})
+		return errAwaitsReplica
+	}
 	if t.Lookup(cq.Info().Topic, cq.Info().QueueID) != cq || i < cq.Indexes().From || i >= cq.Indexes().To {
 		return base.ErrStoreChanged
 	}

@@ -41,7 +41,7 @@ func (r *Repairer) restore() (left bool) {
 	r.mu.Unlock()
 	timedOut := false
 	for _, w := range wanted {
-		unheeded := w.hopeless || w.tombstone && !w.dispatched && !w.read
+		unheeded := w.hopeless || w.tombstone && w.passed < hidesEnds && !w.read
 		if source == nil || w.unexamined || timedOut && unheeded {
 			continue
 		}
@@ -57,7 +57,7 @@ func (r *Repairer) restore() (left bool) {
 		}
 	}
 	left = source != nil && r.examineAll() || left
-	if ends := r.UnknownEnds(); left && len(ends) > 0 {
+	if ends := r.unknownEnds(); left && len(ends) > 0 {
 		r.reportWait(&r.endsReportedAt, "this replica cannot lead, and waits", "phyOffset", ends[0].From, "ranges", len(ends))
 	}
 	return left

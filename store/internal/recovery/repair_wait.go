@@ -34,14 +34,22 @@ type wantedRange struct {
 	unexamined bool
 	// hopeless means that no replica has a copy. They are still asked, since one may get it from a backup.
 	hopeless bool
-	// dispatched means that the queues got their entries while the range was lost, so they may end too early.
-	dispatched bool
+	passed   passage
 	// read means that a read has stopped at it.
 	read bool
 	// copies counts how often it began to arrive as a whole file. noRoom means that a full disk has been reported for it.
 	copies int
 	noRoom bool
 }
+
+// passage says whether the queues got their entries while a range was lost. Each value includes the one before it.
+type passage uint8
+
+const (
+	notPassed   passage = iota
+	hidesFronts         // they did, so a queue may begin too late
+	hidesEnds           // and one may end too early, which has not been given up
+)
 
 // blankRun names consecutive blank entries of a queue by the end of the record before them.
 type blankRun struct {
@@ -62,13 +70,13 @@ func (r *Repairer) AwaitReplica(a *Audit) {
 }
 
 // remember is want for a tombstone.
-func (r *Repairer) remember(in base.Range) wantedRange { return r.want(r.tombstoneAt(in, false)) }
+func (r *Repairer) remember(in base.Range) wantedRange { return r.want(r.tombstoneAt(in, notPassed)) }
 
-func (r *Repairer) tombstoneAt(in base.Range, dispatched bool) wantedRange {
+func (r *Repairer) tombstoneAt(in base.Range, passed passage) wantedRange {
 	if size := r.cl.Files.FileSize; size-in.To%size == codec.BlankRecordBytes {
 		in.To += codec.BlankRecordBytes // the original blank may have been longer
 	}
-	return wantedRange{Range: in, tombstone: true, dispatched: dispatched}
+	return wantedRange{Range: in, tombstone: true, passed: passed}
 }
 
 // want returns the range that stands for w from now on. A tombstone is asked for by itself, also within wider damage,
@@ -82,7 +90,7 @@ func (r *Repairer) want(w wantedRange) wantedRange {
 func (r *Repairer) wantLocked(w wantedRange) wantedRange {
 	for i := range r.wanted {
 		if known := &r.wanted[i]; known.standsFor(w) {
-			known.dispatched = known.dispatched || w.dispatched
+			known.passed = max(known.passed, w.passed)
 			return *known
 		}
 	}
@@ -90,6 +98,7 @@ func (r *Repairer) wantLocked(w wantedRange) wantedRange {
 		r.makeRoom()
 	}
 	r.wanted = append(r.wanted, w)
+	r.anyWanted.Store(true)
 	r.wake()
 	return w
 }
@@ -154,16 +163,16 @@ func (r *Repairer) narrow(in base.Range, left []record.Lost) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	var rest []wantedRange
-	dispatched := false
+	passed := notPassed
 	r.wanted = slices.DeleteFunc(r.wanted, func(w wantedRange) bool {
 		if !w.Overlaps(in) {
 			return false
 		}
-		dispatched, rest = dispatched || w.dispatched, append(rest, w.outside(in)...)
+		passed, rest = max(passed, w.passed), append(rest, w.outside(in)...)
 		return true
 	})
 	for _, l := range left {
-		rest = append(rest, r.tombstoneAt(l.Range, dispatched))
+		rest = append(rest, r.tombstoneAt(l.Range, passed))
 	}
 	for _, w := range rest {
 		r.wantLocked(w)
@@ -226,17 +235,51 @@ func (r *Repairer) Restorations() int64 { return r.restorations.Load() }
 
 // awaited tells whether consumers should still wait for a replica's copy of a part of a wanted range.
 func (r *Repairer) awaited(in base.Range) bool {
+	_, ok := r.lastAwaited(in, notPassed)
+	return ok
+}
+
+// lastAwaited is awaited for the ranges with a passage. It returns the start of the last one.
+func (r *Repairer) lastAwaited(in base.Range, least passage) (from int64, ok bool) {
+	if !r.anyWanted.Load() {
+		return 0, false
+	}
 	stops, start := r.stopsAtLoss(), int64(r.cl.MinOffset())
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.source == nil || len(r.wanted) == 0 {
-		return false
+	if r.anyWanted.Store(len(r.wanted) > 0); r.source == nil {
+		return 0, false
 	}
 	now := clock.Steady(r.o.Clock)
-	return slices.ContainsFunc(r.wanted, func(w wantedRange) bool {
-		return (now < w.until && !w.hopeless || r.copying && w.until != 0 || stops && !w.hopeless) &&
-			w.To > start && w.Overlaps(in)
-	})
+	for _, w := range r.wanted {
+		if (now < w.until && !w.hopeless || r.copying && w.until != 0 || stops && !w.hopeless) &&
+			w.passed >= least && w.To > start && w.Overlaps(in) {
+			from, ok = max(from, w.From), true
+		}
+	}
+	return from, ok
+}
+
+// AwaitsFront is awaited for the records that a queue may have had before its first one, which have no entries to wait at.
+// It returns the last place where these can begin. The queue's bounds must be read afterwards, since a repair moves them
+// before it ends the wait.
+func (r *Repairer) AwaitsFront(cq queue.Queue) (phyOffset int64, ok bool) {
+	if !r.anyWanted.Load() || cq.Info().Topic == codec.StateTopic {
+		return 0, false
+	}
+	in := base.Range{From: int64(r.queues.Deletions()[cq.Info().Topic]), To: math.MaxInt64}
+	if _, first := cq.Front(); first >= 0 {
+		in.To = first
+	}
+	return r.lastAwaited(in, hidesFronts)
+}
+
+// LostBefore tells that a replica may have records that the log lacks before an offset.
+func (r *Repairer) LostBefore(phyOffset int64) bool {
+	in := base.Range{From: int64(r.cl.MinOffset()), To: phyOffset}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.ContainsFunc(r.wanted, func(w wantedRange) bool { return !w.hopeless && w.Overlaps(in) })
 }
 
 // AwaitsEntry is awaited for the lost message of an entry. Nobody waits for a state record: a snapshot replaces it, and
@@ -260,14 +303,16 @@ func (r *Repairer) WaitsAt(k base.QueueKey, e queue.Ref) bool {
 
 // NoteReplay says that the queues have got, or will get, their entries from an offset on from the log as it is now.
 func (r *Repairer) NoteReplay(from int64) {
-	r.noteDispatched(base.Range{From: from, To: math.MaxInt64})
+	r.notePassed(base.Range{From: from, To: math.MaxInt64}, hidesEnds)
 }
 
-func (r *Repairer) noteDispatched(in base.Range) {
+func (r *Repairer) notePassed(in base.Range, passed passage) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for i := range r.wanted {
-		r.wanted[i].dispatched = r.wanted[i].dispatched || r.wanted[i].Overlaps(in)
+		if w := &r.wanted[i]; w.Overlaps(in) {
+			w.passed = max(w.passed, passed)
+		}
 	}
 }
 
@@ -295,7 +340,7 @@ func (r *Repairer) awaitIn(in base.Range) error {
 
 // NoteDispatch is NoteReplay for a tombstone or damage that a slave has copied. It does not wait.
 func (r *Repairer) NoteDispatch(in base.Range) {
-	r.want(r.tombstoneAt(in, true))
+	r.want(r.tombstoneAt(in, hidesEnds))
 }
 
 // mustSearch tells that the log around a blank entry has yet to be searched for tombstones.
