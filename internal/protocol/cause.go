@@ -22,6 +22,8 @@ const (
 	Unreadable Cause = "unreadable"
 	// InvalidTransaction: a commit or rollback does not name an open transaction.
 	InvalidTransaction Cause = "invalidTransaction"
+	// LacksRange: a replica is sure to have no copy of a range of the log.
+	LacksRange Cause = "lacksRange"
 )
 
 // SendBackRemark is RocketMQ's remark for a send-back whose message it does not find.
@@ -44,6 +46,11 @@ func causeOfLegacyRemark(resp *codec.Command) Cause {
 	if resp.Code == codec.RespSystemError &&
 		slices.ContainsFunc(legacyTransactionRemarks, func(text string) bool { return strings.Contains(resp.Remark, text) }) {
 		return InvalidTransaction
+	}
+	// 0.2.0 and 0.3.0 also refuse a read of their log with this code when they cannot tell. 0.1.0 lacks the request.
+	if resp.Code == codec.RespQueryNotFound && (strings.HasPrefix(resp.Remark, "broker: the log has nothing at ") ||
+		strings.HasPrefix(resp.Remark, "broker: the range has the epochs ")) {
+		return LacksRange
 	}
 	var at codec.PhyOffset
 	if _, err := fmt.Sscanf(resp.Remark, SendBackRemark, &at); err == nil && resp.Remark == fmt.Sprintf(SendBackRemark, at) {

@@ -15,6 +15,8 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/ha"
+	"skylark/internal/protocol"
+	"skylark/internal/shared/resperr"
 	"skylark/internal/vfs"
 	"skylark/reactor"
 )
@@ -153,5 +155,8 @@ func (node *Node) serveReadLog(req *codec.Command) *codec.Command {
 		resp.Body, err = node.ReadLog(&h)
 	}
 	resp.Code, resp.Remark = refusal.Of(err)
+	if cause := resperr.CauseOf(err); cause != "" {
+		resp.Set(protocol.CauseField, string(cause))
+	}
 	return resp
 }

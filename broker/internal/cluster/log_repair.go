@@ -10,6 +10,7 @@ import (
 	"skylark/broker/internal/refusal"
 	"skylark/client"
 	"skylark/codec"
+	"skylark/internal/protocol"
 	"skylark/store"
 	"skylark/zerocopy"
 )
@@ -80,11 +81,9 @@ func (node *Node) FetchLog(ctx context.Context, from store.PhyOffset, n int, acc
 	return errors.Join(append(failures, err)...)
 }
 
-// isAnswer reports whether a replica has sent a range or is sure to lack it. Earlier releases also refuse with
-// QUERY_NOT_FOUND when they cannot tell, so only the remark shows that. It has these words in every release.
+// isAnswer reports whether a replica has sent a range or is sure to lack it.
 func isAnswer(resp *codec.Command) bool {
-	return resp.Code == codec.RespSuccess || resp.Code == codec.RespQueryNotFound &&
-		(strings.Contains(resp.Remark, "the log has nothing at") || strings.Contains(resp.Remark, "has the epochs"))
+	return resp.Code == codec.RespSuccess || protocol.CauseOf(resp) == protocol.LacksRange
 }
 
 // ExpectsReplica reports whether another broker should have a copy of the log.
@@ -156,7 +155,7 @@ func (node *Node) ReadLog(h *ReadLogHeader) (data []byte, err error) {
 	}
 	switch {
 	case errors.Is(err, errLacksRange):
-		return nil, refusal.New(codec.RespQueryNotFound, err.Error())
+		return nil, &refusal.Error{Code: codec.RespQueryNotFound, Remark: err.Error(), Cause: protocol.LacksRange}
 	case err != nil:
 		return nil, refusal.New(codec.RespServiceNotAvailable, err.Error())
 	}

@@ -11,8 +11,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	. "skylark/broker/internal/brokertest"
+	"skylark/broker/internal/cluster"
 	"skylark/codec"
 	"skylark/internal/ops"
+	"skylark/internal/protocol"
 )
 
 func awaitBodies(b *Instance, want []string) {
@@ -96,6 +98,13 @@ func TestSlaveKeepsConsumersBeforeTheLostFirstRecordsOfAQueue(t *testing.T) {
 	Start(t, other.Setup)
 	slave.Eventually(func() bool { return !slave.Store().AwaitsQueueEnds() })
 	require.Len(t, slave.All("T", 1), 40)
+}
+
+func TestReplicaNamesTheCauseWhenItLacksARange(t *testing.T) {
+	b := StartReplica(t, "")
+	resp := b.Call(codec.ReqReadCommitLog, &cluster.ReadLogHeader{Group: b.Cluster.GroupName(), PhyOffset: 1 << 40, Size: 1}, nil)
+	require.EqualValues(t, codec.RespQueryNotFound, resp.Code, resp.Remark)
+	require.EqualValues(t, "lacksRange", resp.Get(protocol.CauseField))
 }
 
 // An export, a tail or a resend that took the wait for the end of the queue would leave out all later messages.
