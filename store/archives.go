@@ -53,7 +53,8 @@ type archives struct {
 
 func (s *MessageStore) wireArchives(o *Options) {
 	local := archive.Local{Settings: s.o, CommitLog: s.cl, Queues: s.queues, Dispatched: s.reput.where, Read: s.readToArchive,
-		SaveQueueEnds: s.saveQueueEnds, Floor: func(cq queue.Queue) int64 { return s.floorOffset(cq, math.MaxInt64) }}
+		SaveQueueEnds: s.saveQueueEnds, Floor: func(cq queue.Queue) int64 { return s.floorOffset(cq, math.MaxInt64) },
+		AwaitsFront: s.repairs.AwaitsFrontBefore}
 	if o.Compaction != nil {
 		s.archives.compacted = archive.New(*o.Compaction, local)
 		s.archives.all = append(s.archives.all, s.archives.compacted)

@@ -1,8 +1,11 @@
 package store
 
 import (
+	"context"
+	"fmt"
 	"maps"
 	"runtime"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -200,4 +203,45 @@ func TestWaitForTheFirstRecordsEndsOutsideAQuorum(t *testing.T) {
 		r.readFor(s, l.k, 2*time.Second)
 		require.Equal(l, reader{at: 300, count: 299}, r)
 	})
+}
+
+func TestArchiveWaitsForTheFirstRecordsOfAQueue(t *testing.T) {
+	for _, old := range []int{0, 20} {
+		inBothArchives(t, func(t *testing.T, disk *vfs.MemFS, compact bool) {
+			s := openArchived(t, disk, "/s", compact)
+			want := s.fill("T", "old", old)
+			require.True(t, s.expire())
+			s.bucket.down.Store(true)
+			first := s.set("T", "lost", "lost")
+			want = append(append(want, "lost"), s.fill("T", "new", 2)...)
+			disk = disk.CloneAll()
+			s.bucket.down.Store(false)
+			start := first.PhyOffset - first.PhyOffset%(16<<10)
+			name := fmt.Sprintf("/s/commitlog/%020d", start)
+			file, err := vfs.ReadFile(disk, name)
+			require.NoError(t, err)
+			require.NoError(t, disk.Corrupt(name, int64(first.PhyOffset-start), int64(first.EndOffset-first.PhyOffset), zeroOut))
+			require.NoError(t, disk.RemoveAll("/s/"+queuefile.DirName))
+			s = openArchived(t, disk, "/s", compact, func(o *Options, _ *testBucket) { o.StopAtLoss = true })
+			var up atomic.Bool
+			s.SetRepairSource(func(_ context.Context, from PhyOffset, n int, accept func([]byte) bool) error {
+				if up.Load() && accept(file[from-start:][:n]) {
+					return nil
+				}
+				return ErrNotFound
+			})
+			require.False(t, s.expire())
+			require.LessOrEqual(t, s.MinPhyOffset(), first.PhyOffset)
+			res := s.get("T", 0)
+			require.Equal(t, old > 0, res.Count > 0)
+			res.Messages.Release()
+			require.Equal(t, first.QueueOffset, s.get("T", first.QueueOffset).NextOffset)
+			at, _ := s.SearchByTime("T", 0, first.StoreTimestamp, BoundaryLower)
+			require.LessOrEqual(t, at, first.QueueOffset)
+			up.Store(true)
+			s.wait(recovery.MaxRestoreDelay)
+			require.True(t, s.expire())
+			s.requireValues("T", want)
+		})
+	}
 }

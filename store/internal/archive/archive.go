@@ -87,6 +87,8 @@ type Local struct {
 	Read func(dst []byte, cq queue.Queue, offset int64) (records []byte, first, next int64, err error)
 	// Floor is the offset behind the hidden messages of a queue, as far as they are known.
 	Floor func(cq queue.Queue) int64
+	// AwaitsFront tells that a replica may still supply a record from before end that precedes a queue's first entry.
+	AwaitsFront func(cq queue.Queue, end int64) bool
 	// SaveQueueEnds makes what Queues.StartAt has done durable.
 	SaveQueueEnds func() error
 }

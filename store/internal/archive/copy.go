@@ -187,7 +187,11 @@ func nothingBefore(cq queue.Queue, offset, end int64) bool {
 }
 
 func (a *Archive) secureQueue(cq queue.Queue, end int64, current bool) error {
+	awaited := a.local.AwaitsFront(cq, end)
 	k, at := cq.Info().QueueKey, a.Front(cq)
+	if awaited && at > 0 {
+		return fmt.Errorf("store: the first records of %s may wait for a replica's copy", k.Dir(""))
+	}
 	if kept, ok := queue.HiddenEnd(a.local.CommitLog, cq, a.o.Policy(k.Topic).Dropped, at); ok && a.compacts() {
 		at = kept
 	}

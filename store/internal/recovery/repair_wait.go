@@ -264,14 +264,24 @@ func (r *Repairer) lastAwaited(in base.Range, least passage) (from int64, ok boo
 // It returns the last place where these can begin. The queue's bounds must be read afterwards, since a repair moves them
 // before it ends the wait.
 func (r *Repairer) AwaitsFront(cq queue.Queue) (phyOffset int64, ok bool) {
+	return r.awaitsFront(cq, math.MaxInt64)
+}
+
+func (r *Repairer) awaitsFront(cq queue.Queue, end int64) (phyOffset int64, ok bool) {
 	if !r.anyWanted.Load() || cq.Info().Topic == codec.StateTopic {
 		return 0, false
 	}
-	in := base.Range{From: int64(r.queues.Deletions()[cq.Info().Topic]), To: math.MaxInt64}
+	in := base.Range{From: int64(r.queues.Deletions()[cq.Info().Topic]), To: end}
 	if _, first := cq.Front(); first >= 0 {
-		in.To = first
+		in.To = min(first, end)
 	}
 	return r.lastAwaited(in, hidesFronts)
+}
+
+// AwaitsFrontBefore is AwaitsFront for the log before end.
+func (r *Repairer) AwaitsFrontBefore(cq queue.Queue, end int64) bool {
+	_, ok := r.awaitsFront(cq, end)
+	return ok
 }
 
 // LostBefore tells that a replica may have records that the log lacks before an offset.
