@@ -220,7 +220,8 @@ func TestArchiveWaitsForTheFirstRecordsOfAQueue(t *testing.T) {
 			name := fmt.Sprintf("/s/commitlog/%020d", start)
 			file, err := vfs.ReadFile(disk, name)
 			require.NoError(t, err)
-			require.NoError(t, disk.Corrupt(name, int64(first.PhyOffset-start), int64(first.EndOffset-first.PhyOffset), zeroOut))
+			size := int64(first.EndOffset - first.PhyOffset)
+			require.NoError(t, disk.Corrupt(name, int64(first.PhyOffset-start), size, zeroOut))
 			require.NoError(t, disk.RemoveAll("/s/"+queuefile.DirName))
 			s = openArchived(t, disk, "/s", compact, func(o *Options, _ *testBucket) { o.StopAtLoss = true })
 			var up atomic.Bool

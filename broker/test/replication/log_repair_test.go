@@ -102,7 +102,8 @@ func TestSlaveKeepsConsumersBeforeTheLostFirstRecordsOfAQueue(t *testing.T) {
 
 func TestReplicaNamesTheCauseWhenItLacksARange(t *testing.T) {
 	b := StartReplica(t, "")
-	resp := b.Call(codec.ReqReadCommitLog, &cluster.ReadLogHeader{Group: b.Cluster.GroupName(), PhyOffset: 1 << 40, Size: 1}, nil)
+	h := &cluster.ReadLogHeader{Group: b.Cluster.GroupName(), PhyOffset: 1 << 40, Size: 1}
+	resp := b.Call(codec.ReqReadCommitLog, h, nil)
 	require.EqualValues(t, codec.RespQueryNotFound, resp.Code, resp.Remark)
 	require.EqualValues(t, "lacksRange", resp.Get(protocol.CauseField))
 }

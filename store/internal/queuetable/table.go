@@ -105,7 +105,8 @@ func New(o *base.Settings, backend queue.Backend, cl *commitlog.Log, c *checkpoi
 	indexMarks func() ([]checkpoint.IndexMark, codec.PhyOffset),
 ) *Table {
 	t := &Table{o: o, log: o.Log, cl: cl, backend: backend, mark: checkpoint.NewQueues(o.FS, o.RootDir), checkpoint: c,
-		indexMarks: indexMarks, repairLog: func(codec.PhyOffset) error { return nil }, lostBefore: func(int64) bool { return false }}
+		indexMarks: indexMarks, repairLog: func(codec.PhyOffset) error { return nil },
+		lostBefore: func(int64) bool { return false }}
 	t.mapper, _ = backend.(queue.Mapper)
 	t.buffered.Store(t.mapper == nil)
 	return t

@@ -110,8 +110,8 @@ func matches(rec []byte) bool {
 	return bytes.Equal(rec[len(rec)-ChecksumBytes:], end[:])
 }
 
-// CheckCopy verifies the copy that d was read from, at the start of b. If its checksum is wrong, its topic and queue may be too,
-// so d becomes a loss without a place.
+// CheckCopy verifies the copy that d was read from, at the start of b. If its checksum is wrong, its topic and queue may be
+// too, so d becomes a loss without a place.
 func (d *Dispatch) CheckCopy(b []byte) {
 	if hasChecksum(d.Properties) && !matches(b[:d.Size]) {
 		*d = Dispatch{Topic: []byte(unknownTopic), PhyOffset: d.PhyOffset, Size: d.Size, Copied: true,

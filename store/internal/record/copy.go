@@ -10,7 +10,8 @@ import (
 )
 
 // A copy is a record from another broker, marked by a negative preparedTransactionOffset. Its store time is in order within
-// its queue, but says nothing about this log or clock. It is sealed, unless release 0.3.0 wrote it or its properties are full.
+// its queue, but says nothing about this log or clock. It is sealed, unless release 0.3.0 wrote it or its properties
+// are full.
 //
 // A filler is a copy in the form of a tombstone. It takes queue offsets at which the other broker has no message, so nothing
 // is lost. Their number stands in INNER_NUM and, since no checksum covers that, again in the mark.
