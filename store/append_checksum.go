@@ -4,16 +4,13 @@ import (
 	"errors"
 
 	"skylark/codec"
-	"skylark/internal/recmark"
 	"skylark/store/internal/record"
 )
 
 // seals reports whether the record of m gets a checksum of all its bytes. A message that arrives with one
 // gets a new one even with the keys off: the old one would make the record look damaged once they are on.
-// A copy always gets one, since the dispatch empties a queue that it does not continue.
 func (s *MessageStore) seals(m *codec.Message) bool {
-	return s.o.AppendPropCRC || m.Topic == codec.StateTopic || record.ClaimsChecksum(m.Properties) ||
-		recmark.Mark(m.PreparedTransactionOffset).IsCopy()
+	return s.o.AppendPropCRC || m.Topic == codec.StateTopic || record.ClaimsChecksum(m.Properties)
 }
 
 // encode appends the record of m to dst, and reports whether it ends in a placeholder for the checksum.

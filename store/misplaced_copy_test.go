@@ -15,7 +15,7 @@ import (
 	"skylark/store/internal/recovery"
 )
 
-// A new replica has no entry yet to compare these fields with.
+// A new replica has no entry yet to compare these fields with. Only fillers have a checksum by default.
 func TestMisplacedCopyIsNotTakenForANewTopic(t *testing.T) {
 	const queueIDAt, queueOffsetAt = record.QueueIDAt + 3, record.QueueOffsetAt + 7
 	for name, c := range map[string]struct {
@@ -34,7 +34,7 @@ func TestMisplacedCopyIsNotTakenForANewTopic(t *testing.T) {
 	} {
 		withHeirs(t, name, SimpleCQ, func(t *testing.T, h *heir) {
 			fs, o := vfs.NewMem(), h.options()
-			o.FS, o.ConfirmedOnly = fs, false
+			o.FS, o.ConfirmedOnly, o.EnabledAppendPropCRC = fs, false, c.position != queueOffsetAt
 			master, want := openStore(t, o), map[QueueOffset]string{}
 			add := func(topic string, id int32, at QueueOffset) (p int64, m codec.Message) {
 				p, m = int64(master.MaxPhyOffset()), copyOf(topic, at, 1)
@@ -75,7 +75,7 @@ func TestMisplacedCopyIsFetchedFromAReplica(t *testing.T) {
 	for damaged := range 3 {
 		synctest.Test(t, func(t *testing.T) {
 			fs, q := vfs.NewMem(), new(quorum)
-			master, k := q.start(t, fs), base.QueueKey{Topic: "T"}
+			master, k := q.start(t, fs, func(o *Options) { o.EnabledAppendPropCRC = true }), base.QueueKey{Topic: "T"}
 			var p []int64
 			for at := range QueueOffset(3) {
 				p = append(p, mustCopy(t, master, copyOf(k.Topic, 5+at, 1)).From)
@@ -99,7 +99,7 @@ func TestMisplacedCopyIsFetchedFromAReplica(t *testing.T) {
 	}
 }
 
-// The copies of release 0.3.0 have no checksum, and the deletion between them may be unknown to a replica.
+// The deletion between two copies may be unknown to a replica.
 func TestCopiesWithoutAChecksumStillBeginANewTopic(t *testing.T) {
 	for _, first := range []QueueOffset{0, 2} {
 		synctest.Test(t, func(t *testing.T) {

@@ -18,15 +18,13 @@ import (
 	"skylark/store"
 )
 
-// requireCopy compares all of the records but their place in the log, and the checksum that covers it.
+// requireCopy compares all of the records but their place in the log.
 func requireCopy(t *testing.T, source, target *Site, topic string, queue, count int) {
 	t.Helper()
 	lists := [2][]codec.Record{source.All(topic, queue), target.All(topic, queue)}
 	for _, list := range lists {
 		require.Len(t, list, count, "%+v", target.MirrorStatus())
 		for i := range list {
-			bare := codec.RemoveProperty(nil, list[i].Properties, codec.PropCRC32)
-			list[i].TotalSize, list[i].Properties = list[i].TotalSize-len(list[i].Properties)+len(bare), bare
 			list[i].PhyOffset, list[i].StoreHost, list[i].PreparedTransactionOffset = 0, SinkAddr, 0
 		}
 	}
@@ -45,7 +43,6 @@ func TestMirrorCopiesExactly(t *testing.T) {
 		Elapse(time.Minute)
 		target.Mirror(source.Creation("T*"))
 		requireCopy(t, source, target, "T", 0, 100)
-		require.Contains(t, string(target.All("T", 0)[99].Properties), codec.PropCRC32)
 		requireCopy(t, source, target, "T", 1, 0)
 		require.Equal(t, 1040, target.OffsetOf("T"))
 		require.Nil(t, target.Topics.Get("Other"))

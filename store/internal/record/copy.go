@@ -10,8 +10,7 @@ import (
 )
 
 // A copy is a record from another broker, marked by a negative preparedTransactionOffset. Its store time is in order within
-// its queue, but says nothing about this log or clock. It is sealed, unless release 0.3.0 wrote it or its properties
-// are full.
+// its queue, but says nothing about this log or clock.
 //
 // A filler is a copy in the form of a tombstone. It takes queue offsets at which the other broker has no message, so nothing
 // is lost. Their number stands in INNER_NUM and, since no checksum covers that, again in the mark.
@@ -45,13 +44,14 @@ func OwnTime(rec *codec.Record) int64 {
 // IsLoss reports whether a record is a tombstone other than a filler.
 func IsLoss(rec *codec.Record) bool { return IsTombstone(rec) && !recmark.Of(rec).IsCopy() }
 
-// Filler takes count offsets in the queue of m, at its time.
+// Filler takes count offsets in the queue of m, at its time. It gets a checksum, since nothing else vouches for its offset.
 func Filler(m *codec.Message, count int64) *codec.Message {
 	f := &codec.Message{Topic: m.Topic, QueueID: m.QueueID, Flag: TombstoneFlag, SysFlag: codec.SysFlagTransactionRollback,
 		Body: []byte{}, StoreTimestamp: m.StoreTimestamp, PreparedTransactionOffset: recmark.Filler(count)}
 	if count > 1 {
 		f.Properties = codec.AppendProperty(nil, codec.PropInnerNum, strconv.FormatInt(count, 10))
 	}
+	f.Properties = append(f.Properties, placeholder...)
 	return f
 }
 
