@@ -133,8 +133,8 @@ func (svc *Service) hasOffset(addr, group, name string, queues int32) (bool, err
 	return false, nil
 }
 
-// oweBroadcastersOf owes the messages here from a time in ms on to the broadcasting consumers that only another broker knows,
-// in one topic or with "" in all.
+// oweBroadcastersOf owes the messages here from a time in ms on to the broadcasting consumers that only another broker
+// knows, in one topic or with "" in all.
 func (svc *Service) oweBroadcastersOf(addr, name string, since int64) error {
 	var theirs insight.Readers
 	resp, err := svc.call(addr, codec.ReqListReaders, &insight.ReadersHeader{Topic: name})

@@ -14,8 +14,8 @@ import (
 	"skylark/internal/vfs"
 )
 
-// Consumers' reads skip the checksum of a record that is still in memory. Whoever copies a message must not, or it would find
-// the damage by itself, and give the message up although the replicas have it.
+// Consumers' reads skip the checksum of a record that is still in memory. Whoever copies a message must not, or it would
+// find the damage by itself, and give the message up although the replicas have it.
 
 const freshConf = "scrubBytesPerSecond=0\n"
 
