@@ -150,11 +150,11 @@ func (q *Pull) sender() resets.Client {
 
 // QueryOffset returns the offset at which a group continues in a queue.
 func (svc *Service) QueryOffset(h *codec.QueryConsumerOffsetRequestHeader) (codec.QueueOffset, error) {
+	if svc.o.Cluster.LacksState() { // after the loss of a disk or of a state record, its offsets may be missing or old
+		return 0, refusal.New(codec.RespServiceNotAvailable, "this replica has not copied the consumer offsets yet")
+	}
 	if at, ok := svc.o.Offsets.Query(h.ConsumerGroup, h.Topic, h.QueueID); ok {
 		return at, nil
-	}
-	if svc.o.Cluster.LacksState() { // clients may still take a master that has lost its disk for the master
-		return 0, refusal.New(codec.RespServiceNotAvailable, "this replica has not copied the consumer offsets yet")
 	}
 	if err := svc.o.Self.CheckTables(); err != nil {
 		return 0, err

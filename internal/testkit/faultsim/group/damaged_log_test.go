@@ -403,3 +403,39 @@ func TestParkedPopWakesWhenADamagedRecordIsBack(t *testing.T) {
 		}
 	})
 }
+
+// A consumer keeps the answer, and would repeat all that its group has finished since.
+func TestReplicaWithADamagedStateRecordTellsNoOldOffset(t *testing.T) {
+	t.Parallel()
+	singleRun(t, majority+syncFlush, func(r *rig, master *machine) {
+		r.awaitSync()
+		for range 2 {
+			r.must(master, r.newMessage(plain, topic, 0).request())
+		}
+		r.must(master, commit(consumers, slot{topic, 0, 1}))
+		elapse(time.Minute)
+		_, from := stored(r.must(master, r.newMessage(plain, topic, 0).request()))
+		r.must(master, commit(consumers, slot{topic, 0, 2}))
+		elapse(1500 * time.Millisecond) // the slaves save that it is confirmed, but not yet their offsets
+		r.cutPower(r.brokers...)
+		slave := r.others(master)[0]
+		for at, record := range recordsOf(slave, 0, math.MaxInt64) {
+			if at > int64(from) && bytes.Contains(record, []byte(codec.StateTopic)) {
+				slave.damageRecord(at)
+			}
+		}
+		slave.start()
+		elapse(5 * time.Second)
+		query := request(codec.ReqQueryConsumerOffset,
+			&codec.QueryConsumerOffsetRequestHeader{ConsumerGroup: consumers, Topic: topic}, nil)
+		if answer := r.observer.callAt(slave, query); answer == nil || answer.Code != codec.RespServiceNotAvailable {
+			r.fatalf("offset undone: the replica answers %v", answer)
+		}
+		for _, m := range r.others(slave) {
+			m.start()
+		}
+		if at := offsetIn(r.must(r.awaitService(), query)); at != 2 {
+			r.fatalf("offset undone: the master answers %d", at)
+		}
+	})
+}
