@@ -2,6 +2,7 @@ package pop
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -162,7 +163,11 @@ func (s *Service) readRange(resp *Response, q *queue, pick *selection) (next cod
 	switch res.Status {
 	case store.GetFound:
 		pick.filter = resp.req.Filter
-		resp.Body, err = pick.appendTo(resp.Body, res, q.topic)
+		untouched := *pick
+		if resp.Body, err = pick.appendTo(resp, q.topic); errors.Is(err, errDamagedBatch) {
+			*pick = untouched
+			return s.readRange(resp, q, pick)
+		}
 	case store.GetNoMatchedMessage, store.GetOffsetFoundNull, store.GetMessageWasRemoving, store.GetOffsetTooSmall:
 	default:
 		return pick.start, res.Err

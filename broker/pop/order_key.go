@@ -1,6 +1,7 @@
 package pop
 
 import (
+	"fmt"
 	"slices"
 
 	"skylark/broker/pop/internal/keyorder"
@@ -57,6 +58,8 @@ func (s *Service) visitMessage(k queueKey, at codec.QueueOffset, visit func(*cod
 	res.Messages.Release()
 	if res.Status == store.GetUnavailable {
 		return res.Err
+	} else if res.Status == store.GetNoMatchedMessage && res.NextOffset == at {
+		return fmt.Errorf("offset %d is damaged, and waits for a replica's copy", at)
 	}
 	return nil
 }

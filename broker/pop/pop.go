@@ -64,6 +64,7 @@ type Response struct {
 	held     []held
 	full     bool  // the next message would not fit the frame
 	repeated bool  // only the messages are taken that the request's attempt holds
+	verify   bool  // a read has met damage that the store does not know of
 	err      error // why something was not taken
 
 	retryLimit int32 // of the group, in an orderly pop
@@ -306,7 +307,10 @@ func (s *Service) read(resp *Response, set *Settings, q *queue, at codec.QueueOf
 			resp.full, resp.More = true, true
 			return
 		}
-		if err := s.take(resp, set, q, &pick); err != nil {
+		if err := s.take(resp, set, q, &pick); errors.Is(err, errDamagedBatch) {
+			s.read(resp, set, q, at)
+			return
+		} else if err != nil {
 			resp.err = err
 			resp.Rest += int64(max(res.MaxOffset-at, 0)) // nobody is woken for what cannot be had
 			return
@@ -326,7 +330,8 @@ func (s *Service) read(resp *Response, set *Settings, q *queue, at codec.QueueOf
 
 func (s *Service) getRequest(resp *Response, q *queue, at codec.QueueOffset, n int) *store.GetRequest {
 	get := &store.GetRequest{Topic: q.topic, QueueID: q.queueID, Offset: at, MaxMsgs: n,
-		MaxBytes: max(codec.MaxRecordsBytes-len(resp.Body), 1), Filter: resp.req.Filter, AllowCold: true, NoPause: true}
+		MaxBytes: max(codec.MaxRecordsBytes-len(resp.Body), 1), Filter: resp.req.Filter, AllowCold: true, NoPause: true,
+		Verify: resp.verify}
 	if s.o.RetryFilter != nil && codec.IsRetryTopic(q.topic) {
 		get.Filter = s.o.RetryFilter(q.topic, q.group, get.Filter)
 	}

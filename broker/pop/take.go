@@ -2,6 +2,7 @@ package pop
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -45,9 +46,14 @@ func (p *selection) add(rec *codec.Record, at codec.QueueOffset, used, size int)
 	return true
 }
 
-// appendTo appends the records of a read that are taken, with an inner batch replaced by its messages.
-func (p *selection) appendTo(body []byte, res *store.GetResult, topic string) ([]byte, error) {
-	from := len(body)
+// errDamagedBatch asks for the same read with Response.verify. A batch that is not unpacked counts as one message, and the
+// group would pass the others.
+var errDamagedBatch = errors.New("a batch is damaged")
+
+// appendTo returns a response's body with the records of its last read that are taken, and with an inner batch replaced by
+// its messages.
+func (p *selection) appendTo(resp *Response, topic string) ([]byte, error) {
+	body, res, from := resp.Body, &resp.res, len(resp.Body)
 	body, err := res.Messages.TryAppendTo(body)
 	if err != nil {
 		return body, err
@@ -61,14 +67,17 @@ func (p *selection) appendTo(body []byte, res *store.GetResult, topic string) ([
 		}
 		stored := rest[:rec.TotalSize]
 		rest = rest[rec.TotalSize:]
-		switch {
-		case rec.IsInnerBatch() && !codec.IsLMQ(topic) && isIntact(stored):
+		switch batch := rec.IsInnerBatch() && !codec.IsLMQ(topic); {
+		case batch && isIntact(stored):
 			if !p.unpacked { // its messages may need more room than it has
 				out, p.unpacked, moved = slices.Clone(out), true, true
 			}
 			if out, err = p.appendEntries(out, &rec); err != nil {
 				return body, err
 			}
+		case batch && !resp.verify:
+			resp.verify = true
+			return body[:from], errDamagedBatch
 		case !p.add(&rec, max(rec.OffsetIn(topic), p.start), len(out), len(stored)):
 			moved = true
 		case moved:
@@ -116,7 +125,7 @@ func (s *Service) take(resp *Response, set *Settings, q *queue, pick *selection)
 			err = fmt.Errorf("pop: topic %s queue %d: %w", q.topic, q.queueID, err)
 		}
 	}()
-	if resp.Body, err = pick.appendTo(resp.Body, &resp.res, q.topic); err != nil {
+	if resp.Body, err = pick.appendTo(resp, q.topic); err != nil {
 		return err
 	}
 	if pick.full {
