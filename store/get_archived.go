@@ -5,9 +5,11 @@ import (
 	"errors"
 	"math"
 
+	"skylark/codec"
 	"skylark/store/internal/archive"
 	"skylark/store/internal/base"
 	"skylark/store/internal/queue"
+	"skylark/store/internal/record"
 	"skylark/zerocopy"
 )
 
@@ -157,12 +159,22 @@ func (s *MessageStore) findAnywhere(p PhyOffset, hurried bool) (rec []byte, arch
 	if rec, err = s.ReadRecord(p, nil); !errors.Is(err, ErrNotFound) {
 		return rec, false, err
 	}
+	s.noticeDamage(p)
 	for _, a := range s.archives.all {
 		if rec, err := a.RecordAt(int64(p), hurried); rec != nil || err != nil {
 			return rec, rec != nil, err
 		}
 	}
 	return nil, false, err
+}
+
+// noticeDamage starts the repair of a record at p that has a wrong checksum, which consumers' reads may never compare. It
+// goes through the queue that the record names, because p comes from a client and may be anything.
+func (s *MessageStore) noticeDamage(p PhyOffset) {
+	raw, _ := s.cl.ReadChecked(p, nil, record.CheckLengths) // after an error, raw does not parse
+	if rec, err := codec.ParseRecord(raw, false); err == nil {
+		s.QueueEntries(string(rec.Topic), rec.QueueID, rec.QueueOffset, 1)
+	}
 }
 
 // CompactedAway counts the offsets of a queue, from one on, whose messages a compaction has removed. It may wait for

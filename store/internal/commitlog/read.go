@@ -13,7 +13,12 @@ import (
 )
 
 // ReadRecord is MessageStore.ReadRecord.
-func (cl *Log) ReadRecord(p codec.PhyOffset, buf []byte) (_ []byte, err error) {
+func (cl *Log) ReadRecord(p codec.PhyOffset, buf []byte) ([]byte, error) {
+	return cl.ReadChecked(p, buf, record.CheckOf(cl.Settings))
+}
+
+// ReadChecked is ReadRecord with a check of the caller's choice.
+func (cl *Log) ReadChecked(p codec.PhyOffset, buf []byte, check record.Check) (_ []byte, err error) {
 	defer vfs.CatchFault(vfs.ArmFault(), &err)
 	if cl.Pool != nil && p >= cl.MaxOffset() && p < cl.WroteEnd() {
 		cl.CommitNow()
@@ -32,7 +37,7 @@ func (cl *Log) ReadRecord(p codec.PhyOffset, buf []byte) (_ []byte, err error) {
 	}
 	cl.warm(mf, pos, int64(size))
 	rec := mf.Data()[pos : pos+int64(size)]
-	parsed, err := record.Parse(rec, record.CheckOf(cl.Settings))
+	parsed, err := record.Parse(rec, check)
 	if err != nil || parsed.PhyOffset != p || record.IsTombstone(&parsed) {
 		return nil, fmt.Errorf("%w: no record at %d", base.ErrNotFound, p)
 	}
