@@ -225,10 +225,17 @@ func (q *Pull) mayBeAbandoned() bool {
 		q.svc.o.Offsets.LastPull(q.group.Name, q.topic.Name, q.Header.QueueID).Conn != q.Conn.ID()
 }
 
+// verifies reports whether a pull needs store.GetRequest.Verify. The tools copy what they read. So does a broker that
+// returns a popped message. A mirror compares the checksums itself, and pulls a single message when one is wrong.
+func (q *Pull) verifies() bool {
+	return q.Header.Physical && q.group.Name == codec.ToolsConsumerGroup ||
+		q.Header.MaxMsgNums == 1 && (q.Mirror || q.group.Name == codec.ReviveGroup)
+}
+
 func (q *Pull) read() pullOutcome {
 	svc, h := q.svc, &q.Header
 	q.get = store.GetRequest{Topic: q.topic.Name, QueueID: h.QueueID, Offset: h.QueueOffset,
-		MaxMsgs: int(h.MaxMsgNums), MaxBytes: int(h.MaxMsgBytes), AllowCold: q.MayWait}
+		MaxMsgs: int(h.MaxMsgNums), MaxBytes: int(h.MaxMsgBytes), AllowCold: q.MayWait, Verify: q.verifies()}
 	if limit := q.group.ReceiveLimit; limit != nil {
 		if outcome, done := q.limitRate(limit); done {
 			return outcome

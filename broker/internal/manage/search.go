@@ -27,7 +27,8 @@ func (svc *Service) Search(h *insight.SearchHeader, memory *budget.Account) (*se
 	}
 	defer memory.Dequeue(need)
 	slice.Pace = giveWay(svc.o.Clock, svc.o.Store.MaxPhyOffset)
-	req := store.GetRequest{Topic: h.Topic, QueueID: h.Queue, MaxMsgs: 1, AllowCold: true, Filter: sliceFilter{slice}}
+	req := store.GetRequest{Topic: h.Topic, QueueID: h.Queue, MaxMsgs: 1, AllowCold: true, Verify: true,
+		Filter: sliceFilter{slice}}
 	var res store.GetResult
 	for !slice.Done() {
 		req.Offset = slice.Next
