@@ -186,7 +186,10 @@ func (w *worker) step(l *link, resp *codec.Command) (err error) {
 		if err := w.prove(l, res); err != nil {
 			return err
 		}
-		return w.store(l, res)
+		if err = w.store(l, res); codec.IsCorrupt(err) { // a Skylark source verifies a single message, and so repairs it
+			_, _ = w.src.pull(w.ctx, l.from, l.status().next, 1) // the next step tells whether that has helped
+		}
+		return err
 	}
 	return nil
 }

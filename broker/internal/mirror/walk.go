@@ -8,6 +8,7 @@ import (
 	"skylark/broker/internal/tasks"
 	"skylark/client"
 	"skylark/codec"
+	"skylark/internal/wording"
 	"skylark/store"
 )
 
@@ -22,7 +23,8 @@ const (
 // errEnough ends a walk early.
 var errEnough = errors.New("mirror: enough records")
 
-// walk calls f with the records of a local queue in [from, to). They are valid only during the call.
+// walk calls f with the records of a local queue in [from, to). They are valid only during the call. A record that
+// awaits its repair is an error, because callers take the end of a walk for the end of the range.
 func (svc *Service) walk(ctx context.Context, k queueKey, which scope, from, to codec.QueueOffset,
 	f func(*codec.Record) error) (err error) {
 	var res store.GetResult
@@ -32,7 +34,12 @@ func (svc *Service) walk(ctx context.Context, k queueKey, which scope, from, to 
 			AllowCold: true, Verify: true, IncludeHidden: which == stored}, &res)
 		buf, err = res.Messages.TryAppendTo(buf[:0])
 		res.Messages.Release()
-		if err = errors.Join(err, res.Err, ctx.Err()); err != nil || res.NextOffset <= from {
+		if err = errors.Join(err, res.Err, ctx.Err()); err != nil {
+			break
+		} else if res.NextOffset <= from {
+			if res.Status == store.GetNoMatchedMessage {
+				err = wording.Errorf("offset %d here is damaged, and waits for a replica's copy", from)
+			}
 			break
 		}
 		err = client.EachRecord(buf, func(rec *codec.Record) error {

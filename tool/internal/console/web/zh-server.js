@@ -406,6 +406,7 @@ export default {
   "queue {} of {}": '{1} 的队列 {0}',
   "topic {} still takes sends at the source, while others of {} may not: make it read-only there, and promote again: {}": '主题 {} 在源集群仍可写，而 {} 的其他主题可能已不可写；请在源集群将它设为只读，再次切换写入：{}',
   "the source's message at {} is damaged: {}": '源集群位点 {} 处的消息已损坏：{}',
+  "offset {} here is damaged, and waits for a replica's copy": '本地位点 {} 处的消息已损坏，正在等待副本提供数据',
   "it has the offset {}": '其位点为 {}',
   "{}: a blank among messages": '{}：消息之间有空白记录',
   "the store answers {}": '存储返回 {}',
