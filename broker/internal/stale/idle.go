@@ -78,13 +78,13 @@ func (t *Table) ClearIdle(r Reader) {
 	}
 }
 
-// AddIdle is SetIdle for those of many readers that have no entry.
+// AddIdle is SetIdle for those of many readers that have no entry, or a later one.
 func (t *Table) AddIdle(since int64, readers iter.Seq[Reader]) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	added := 0
 	for r := range readers {
-		if name := r.name(); t.Get(name) == nil {
+		if name := r.name(); t.Get(name) == nil || since < t.millisOf(name) {
 			t.set(name, Deletion{Millis: since})
 			t.changed(name)
 			if added++; added == maxIdle {

@@ -1,0 +1,69 @@
+package operations_test
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	. "skylark/broker/internal/brokertest"
+	"skylark/client"
+	"skylark/codec/body"
+)
+
+// runOnA is a run of the broadcasting consumer c that only broker-a sees.
+func (f *fleet) runOnA(kind body.ConsumeType) {
+	p := f.broadcaster("c", kind).Peer
+	pullOne(p, "T", 0)
+	p.Close()
+	Elapse(10 * time.Second)
+}
+
+func TestAbsenceTakesNothingFromABroadcasterThatIsOwedMore(t *testing.T) {
+	for name, play := range map[string]func(f *fleet, kind body.ConsumeType, beginTopic func()){
+		"it is older than the topic": func(f *fleet, kind body.ConsumeType, beginTopic func()) {
+			beatAndStop(f, f.b, kind)
+			beginTopic()
+			absences["restart"](f, func() { f.runOnA(kind) })
+		},
+		"the question about the topic is still open": func(f *fleet, kind body.ConsumeType, beginTopic func()) {
+			f.runOnA(kind)
+			f.b.HangUpAndStop()
+			s, addrOfA := f.b.Setup, f.a.Addr().String()
+			toA, toNameServer := &cable{dial: s.Network.Dial}, &cable{dial: s.Network.Dial}
+			s.Namesrv = client.DialerFunc(func(ctx context.Context, network, addr string) (net.Conn, error) {
+				if addr == addrOfA {
+					return toA.DialContext(ctx, network, addr)
+				}
+				return toNameServer.DialContext(ctx, network, addr)
+			})
+			f.b = Start(f, s)
+			Elapse(time.Minute)
+			toA.setCut(true)
+			beginTopic()
+			toNameServer.setCut(true)
+			Elapse(time.Second)
+			toA.setCut(false)
+			toNameServer.setCut(false)
+		},
+	} {
+		for _, kind := range []body.ConsumeType{body.ConsumePassively, body.ConsumeActively} {
+			t.Run(fmt.Sprint(name, ", ", kind), func(t *testing.T) {
+				twoBrokers(t, "", func(f *fleet) {
+					play(f, kind, func() {
+						f.b.CreateTopic("T", 2, 6)
+						f.b.MustSend("T", 1, "", "before")
+						Elapse(3 * time.Minute)
+					})
+					Elapse(time.Minute)
+					f.b.MustSend("T", 1, "", "after")
+					Elapse(3 * time.Minute)
+					require.Equal(f, []string{"before", "after"}, restarted{"c", kind, keptFile}.read(f, f.b))
+				})
+			})
+		}
+	}
+}
