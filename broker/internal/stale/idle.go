@@ -13,7 +13,9 @@ import (
 // queue that was added after it had begun the topic.
 const (
 	idlePrefix = broadcasters + "-idle "
-	// maxIdle bounds these entries. Beyond it, the oldest is forgotten.
+	// earlyPrefix keeps the entries of BeforeTopic from evicting the others. Most are for topics that stay on other brokers.
+	earlyPrefix = broadcasters + "-early "
+	// maxIdle bounds each kind of entry. Beyond it, the oldest is forgotten.
 	maxIdle = 1 << 14
 	// MaxClientIDBytes bounds the client id of a Reader.
 	MaxClientIDBytes = 512
@@ -31,8 +33,15 @@ func (r Reader) BeforeTopic() Reader {
 	return r
 }
 
+func (r Reader) prefix() string {
+	if r == r.BeforeTopic() {
+		return earlyPrefix
+	}
+	return idlePrefix
+}
+
 func (r Reader) name() string {
-	return idlePrefix + r.Group + " " + r.Topic + " " + strconv.Itoa(int(r.QueueID)) + " " + r.ClientID
+	return r.prefix() + r.Group + " " + r.Topic + " " + strconv.Itoa(int(r.QueueID)) + " " + r.ClientID
 }
 
 // IdleSince returns the time in ms since which a reader has got nothing, or 0. It does not wait.
@@ -66,7 +75,7 @@ func (t *Table) SetIdle(r Reader, since int64) {
 		t.topics.Set(name, nil)
 	} else {
 		t.set(name, Deletion{Millis: since})
-		t.evictOldest(maxIdle+1, func(name string) bool { return strings.HasPrefix(name, idlePrefix) }, func(string) {})
+		t.evictOldest(maxIdle+1, func(name string) bool { return strings.HasPrefix(name, r.prefix()) }, func(string) {})
 	}
 	t.changed(name)
 }
@@ -92,12 +101,17 @@ func (t *Table) AddIdle(since int64, readers iter.Seq[Reader]) {
 			}
 		}
 	}
-	if added == 0 {
-		return
+	if added > 0 {
+		t.trimIdle(idlePrefix)
+		t.trimIdle(earlyPrefix)
 	}
+}
+
+// trimIdle forgets the oldest entries of a kind beyond maxIdle. The caller holds mu.
+func (t *Table) trimIdle(prefix string) {
 	var all []*Topic
 	for name, entry := range t.topics.All() {
-		if strings.HasPrefix(name, idlePrefix) {
+		if strings.HasPrefix(name, prefix) {
 			all = append(all, entry)
 		}
 	}

@@ -3,6 +3,7 @@ package stale
 import (
 	"fmt"
 	"log/slog"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -58,4 +59,20 @@ func TestIdleReadersAreBoundedAndReplicated(t *testing.T) {
 	for id, want := range []int64{0, 2, 0, 4} {
 		require.Equal(t, want, slave.IdleSince(Reader{QueueID: int32(id)}))
 	}
+}
+
+// Clients name all their topics to each broker, so many of these entries are for topics that never come.
+func TestEntriesBeforeTopicsAreBoundedApartFromThoseOfQueues(t *testing.T) {
+	table, owed := open(vfs.NewMem()), Reader{Group: "g", ClientID: "c", Topic: "T"}
+	early := func(i int) Reader { return Reader{Group: "g", ClientID: "c", Topic: fmt.Sprint(i)}.BeforeTopic() }
+	table.SetIdle(owed, 1)
+	table.AddIdle(2, slices.Values([]Reader{early(-1)}))
+	table.AddIdle(3, func(yield func(Reader) bool) {
+		for i := 0; i < maxIdle && yield(early(i)); i++ {
+		}
+	})
+	table.SetIdle(Reader{Group: "g", ClientID: "other", Topic: "T"}, 4)
+	require.EqualValues(t, 1, table.IdleSince(owed))
+	require.Zero(t, table.IdleSince(early(-1)))
+	require.EqualValues(t, 3, table.IdleSince(early(0)))
 }
