@@ -167,10 +167,19 @@ func (svc *Service) firstStoreTime(name string) int64 {
 // It may wait for the disk.
 func (svc *Service) Adding(name string, ids []int32) {
 	if len(ids) > 0 {
-		svc.owe(svc.o.Roster.List(name), ids, svc.o.Clock.Millis())
+		svc.owe(svc.readersOf(name), ids, svc.o.Clock.Millis())
 		svc.awaitInHidden(name, ids)
 		svc.o.Stale.Save()
 	}
+}
+
+// readersOf includes the broadcasting consumers that only other brokers have named, which are not on the roster here.
+func (svc *Service) readersOf(name string) []insight.Reader {
+	named := map[insight.Reader]bool{}
+	for group, id := range svc.o.Stale.IdleIn(name) {
+		named[insight.Reader{Group: group, Topic: name, Client: id}] = true
+	}
+	return slices.AppendSeq(svc.o.Roster.List(name), maps.Keys(named))
 }
 
 // awaitInHidden records the groups that have begun a topic while some queues were hidden. Such a queue's first message

@@ -59,6 +59,18 @@ func (t *Table) EarliestIdle(r Reader) (since int64) {
 	return since
 }
 
+// IdleIn yields the group and client id of each entry in a topic's queues. It walks the whole table.
+func (t *Table) IdleIn(topic string) iter.Seq2[string, string] {
+	return func(yield func(group, clientID string) bool) {
+		for name := range t.topics.All() {
+			rest, idle := strings.CutPrefix(name, idlePrefix)
+			if f := strings.SplitN(rest, " ", 4); idle && len(f) == 4 && f[1] == topic && !yield(f[0], f[3]) {
+				return
+			}
+		}
+	}
+}
+
 func (t *Table) millisOf(name string) int64 {
 	if entry := t.Get(name); entry != nil {
 		return entry.Millis()

@@ -67,3 +67,33 @@ func TestAbsenceTakesNothingFromABroadcasterThatIsOwedMore(t *testing.T) {
 		}
 	}
 }
+
+func TestStoppedBroadcasterGetsTheQueuesAddedToABrokerThatItHasNeverSeen(t *testing.T) {
+	for name, begin := range map[string]func(*fleet, body.ConsumeType){
+		"the topic spreads": func(f *fleet, kind body.ConsumeType) {
+			f.runOnA(kind)
+			f.b.CreateTopic("T", 1, 6)
+		},
+		"the broker is away": func(f *fleet, kind body.ConsumeType) {
+			f.b.CreateTopic("T", 1, 6)
+			absences["restart"](f, func() { f.runOnA(kind) })
+		},
+	} {
+		for _, kind := range []body.ConsumeType{body.ConsumePassively, body.ConsumeActively} {
+			t.Run(fmt.Sprint(name, ", ", kind), func(t *testing.T) {
+				twoBrokers(t, "", func(f *fleet) {
+					begin(f, kind)
+					f.b.MustSend("T", 0, "", "makes the topic old")
+					Elapse(time.Minute)
+					f.later()
+					Elapse(time.Minute)
+					f.b.CreateTopic("T", 2, 6)
+					f.b.MustSend("T", 1, "", "added")
+					Elapse(3 * time.Minute)
+					require.Equal(f, []string{"added"}, restarted{"c", kind, keptFile}.read(f, f.b))
+					require.Empty(f, restarted{"new", kind, keptFile}.read(f, f.b))
+				})
+			})
+		}
+	}
+}
