@@ -155,9 +155,14 @@ func (svc *Service) oweBroadcastersOf(addr, name string, since int64) error {
 			unknown[r.Topic] = append(unknown[r.Topic], r)
 		}
 	}
-	for name, readers := range unknown {
-		_, logical := svc.ownQueues(name)
+	for owed, readers := range unknown {
+		_, logical := svc.ownQueues(owed)
 		svc.owe(readers, logical, since)
+		if name != "" && len(logical) > 0 { // the topic has older queues, so a lack of offsets shows an heir of the client id
+			for _, r := range readers {
+				svc.o.Stale.ClearIdle(stale.Reader{Group: r.Group, ClientID: r.Client, Topic: name}.BeforeTopic())
+			}
+		}
 	}
 	return nil
 }

@@ -97,3 +97,19 @@ func TestStoppedBroadcasterGetsTheQueuesAddedToABrokerThatItHasNeverSeen(t *test
 		}
 	}
 }
+
+// A client names all its topics to each broker that it knows, also those that only other brokers have.
+func TestHeirGetsNoLongHistoryOfABrokerThatItsTopicHasSpreadTo(t *testing.T) {
+	twoBrokers(t, "", func(f *fleet) {
+		beatAndStop(f, f.b, body.ConsumePassively)
+		f.runOnA(body.ConsumePassively)
+		f.b.CreateTopic("T", 2, 6)
+		Elapse(15 * time.Second)
+		for _, text := range []string{"old", "recent"} {
+			f.later()
+			f.b.MustSend("T", 1, "", text)
+		}
+		Elapse(3 * time.Minute)
+		require.Equal(f, []string{"recent"}, restarted{"c", body.ConsumePassively, noOffset}.read(f, f.b))
+	})
+}
