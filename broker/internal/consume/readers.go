@@ -32,6 +32,17 @@ func (svc *Service) ListReaders(topic string) insight.Readers {
 	return all
 }
 
+// EarlyReaders returns insight.Readers.Early.
+func (svc *Service) EarlyReaders() (list []insight.EarlyReader) {
+	for r, since := range svc.o.Stale.AllIdle() {
+		if r == r.BeforeTopic() {
+			reader := insight.Reader{Group: r.Group, Topic: r.Topic, Client: r.ClientID}
+			list = append(list, insight.EarlyReader{Reader: reader, Since: since})
+		}
+	}
+	return list
+}
+
 // doubtfulGroups returns insight.Readers.Doubtful. mayLack selects the topics whose list may lack readers.
 func (svc *Service) doubtfulGroups(topic string, mayLack func(topic string) bool) (names []string) {
 	broadcasts := map[string]bool{}

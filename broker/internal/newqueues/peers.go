@@ -19,6 +19,9 @@ type peer struct {
 	up      bool     // the name servers listed its master last, from which the routes get its topics
 	behind  bool     // it has missed a question, and has not named its groups since its return
 	absence progress // of the question about this master's last absence
+	early   int64    // ms, while the question about consumers that are older than their topics is open
+	silent  bool     // its last answer to that has failed
+	data    *body.BrokerData
 }
 
 type progress int
@@ -83,6 +86,7 @@ func (svc *Service) askPeer(name, addr string, aboutAbsence, settled bool) error
 	if err != nil && !client.IsResponse(err, codec.RespNoPermission) {
 		return err
 	}
+	p.openEarly(since)
 	if p.behind = false; aboutAbsence && settled {
 		p.absence = final
 	} else if aboutAbsence {
@@ -100,7 +104,7 @@ func (svc *Service) noteReturns(others map[string]*body.BrokerData) {
 	var back []string
 	for name, p := range svc.peers {
 		up := others[name] != nil && others[name].BrokerAddrs[codec.MasterID] != ""
-		if up != p.up { // one that has gone again is asked at its next return
+		if p.data = others[name]; up != p.up { // one that has gone again is asked at its next return
 			p.up, p.behind = up, up && svc.o.Stale.UnaskedSince(name) != 0
 			if up {
 				back = append(back, name)
@@ -138,7 +142,7 @@ func (svc *Service) noteAsked(topicCame, returned bool) {
 	}
 	var done []string
 	for name, p := range svc.peers {
-		if p.up && !p.behind && !a.awaits(p) && !svc.topicAwaits(name) {
+		if p.up && !p.behind && p.early == 0 && !a.awaits(p) && !svc.topicAwaits(name) {
 			done = append(done, name)
 		}
 	}

@@ -134,6 +134,7 @@ func (svc *Service) round(periodic bool) {
 		failure = svc.checkBrokers(svc.absence != nil && (periodic || absentSince != 0))
 	}
 	failure = cmp.Or(svc.askAbout(due), failure)
+	failure = cmp.Or(failure, svc.askForEarly(len(changed) > 0, periodic))
 	svc.noteAsked(len(changed) > 0, absentSince != 0)
 	if failure != nil && !svc.failing && svc.o.Registrar.Context().Err() == nil {
 		svc.o.Log.Warn("the consumer groups on other brokers are not known yet; "+
@@ -176,8 +177,10 @@ func (svc *Service) Adding(name string, ids []int32) {
 // readersOf includes the broadcasting consumers that only other brokers have named, which are not on the roster here.
 func (svc *Service) readersOf(name string) []insight.Reader {
 	named := map[insight.Reader]bool{}
-	for group, id := range svc.o.Stale.IdleIn(name) {
-		named[insight.Reader{Group: group, Topic: name, Client: id}] = true
+	for r := range svc.o.Stale.AllIdle() {
+		if r.Topic == name && r != r.BeforeTopic() {
+			named[insight.Reader{Group: r.Group, Topic: name, Client: r.ClientID}] = true
+		}
 	}
 	return slices.AppendSeq(svc.o.Roster.List(name), maps.Keys(named))
 }

@@ -136,20 +136,11 @@ func (svc *Service) hasOffset(addr, group, name string, queues int32) (bool, err
 // oweBroadcastersOf owes the messages here from a time in ms on to the broadcasting consumers that only another broker
 // knows, in one topic or with "" in all.
 func (svc *Service) oweBroadcastersOf(addr, name string, since int64) error {
-	var theirs insight.Readers
-	resp, err := svc.call(addr, codec.ReqListReaders, &insight.ReadersHeader{Topic: name})
-	if client.IsResponse(err, codec.RespRequestCodeNotSupported) || client.IsResponse(err, codec.RespNoPermission) {
-		return nil // RocketMQ keeps no list, and with authorization it denies a request that it does not know
-	} else if err != nil {
-		return err
-	} else if err := json.Unmarshal(resp.Body, &theirs); err != nil || len(theirs.List) == 0 {
+	theirs, err := svc.readersOn(addr, &insight.ReadersHeader{Topic: name})
+	if err != nil || len(theirs.List) == 0 {
 		return err
 	}
-	known := map[insight.Reader]bool{}
-	for _, r := range svc.o.Roster.List(name) {
-		known[r] = true
-	}
-	unknown := map[string][]insight.Reader{}
+	known, unknown := svc.listed(name), map[string][]insight.Reader{}
 	for _, r := range theirs.List {
 		if !known[r] && svc.isOrdinary(r.Topic) && svc.o.Writable(r.Topic) == nil {
 			unknown[r.Topic] = append(unknown[r.Topic], r)
@@ -165,6 +156,25 @@ func (svc *Service) oweBroadcastersOf(addr, name string, since int64) error {
 		}
 	}
 	return nil
+}
+
+func (svc *Service) readersOn(addr string, h *insight.ReadersHeader) (theirs insight.Readers, err error) {
+	resp, err := svc.call(addr, codec.ReqListReaders, h)
+	if client.IsResponse(err, codec.RespRequestCodeNotSupported) || client.IsResponse(err, codec.RespNoPermission) {
+		return theirs, nil // RocketMQ keeps no list, and with authorization it denies a request that it does not know
+	} else if err == nil {
+		err = json.Unmarshal(resp.Body, &theirs)
+	}
+	return theirs, err
+}
+
+// listed returns the roster of a topic, or with "" of all.
+func (svc *Service) listed(name string) map[insight.Reader]bool {
+	known := map[insight.Reader]bool{}
+	for _, r := range svc.o.Roster.List(name) {
+		known[r] = true
+	}
+	return known
 }
 
 // ownQueues returns the queues of a topic that begin on this master, as the store and as clients number them. One that has

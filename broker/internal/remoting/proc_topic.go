@@ -132,8 +132,13 @@ func (p *topicProcessor) groups(r *rpc.Request, h *codec.TopicRequestHeader) res
 
 // readers shows client ids only to a caller who may list the group's connections.
 func (p *topicProcessor) readers(r *rpc.Request, h *insight.ReadersHeader) response {
-	all, caller := p.consume.ListReaders(h.Topic), p.guard.caller(r)
-	hidden := map[string]bool{}
+	caller := p.guard.caller(r)
+	if h.Early {
+		return standardJSON(insight.Readers{Early: slices.DeleteFunc(p.consume.EarlyReaders(), func(e insight.EarlyReader) bool {
+			return h.Topic != "" && e.Topic != h.Topic || caller.Group(e.Group, reqtable.Get) != nil
+		})}, nil)
+	}
+	all, hidden := p.consume.ListReaders(h.Topic), map[string]bool{}
 	for i, reader := range all.List {
 		if _, checked := hidden[reader.Group]; !checked {
 			hidden[reader.Group] = caller.Group(reader.Group, reqtable.Get) != nil

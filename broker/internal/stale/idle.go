@@ -59,13 +59,19 @@ func (t *Table) EarliestIdle(r Reader) (since int64) {
 	return since
 }
 
-// IdleIn yields the group and client id of each entry in a topic's queues. It walks the whole table.
-func (t *Table) IdleIn(topic string) iter.Seq2[string, string] {
-	return func(yield func(group, clientID string) bool) {
-		for name := range t.topics.All() {
-			rest, idle := strings.CutPrefix(name, idlePrefix)
-			if f := strings.SplitN(rest, " ", 4); idle && len(f) == 4 && f[1] == topic && !yield(f[0], f[3]) {
-				return
+// AllIdle yields each reader with its IdleSince. It walks the whole table.
+func (t *Table) AllIdle() iter.Seq2[Reader, int64] {
+	return func(yield func(Reader, int64) bool) {
+		for name, entry := range t.topics.All() {
+			rest, ok := strings.CutPrefix(name, idlePrefix)
+			if !ok {
+				rest, ok = strings.CutPrefix(name, earlyPrefix)
+			}
+			if f := strings.SplitN(rest, " ", 4); ok && len(f) == 4 {
+				id, err := strconv.ParseInt(f[2], 10, 32)
+				if err == nil && !yield(Reader{Group: f[0], Topic: f[1], QueueID: int32(id), ClientID: f[3]}, entry.Millis()) {
+					return
+				}
 			}
 		}
 	}
@@ -101,10 +107,15 @@ func (t *Table) ClearIdle(r Reader) {
 
 // AddIdle is SetIdle for those of many readers that have no entry, or a later one.
 func (t *Table) AddIdle(since int64, readers iter.Seq[Reader]) {
+	t.AddIdleEach(func(yield func(Reader, int64) bool) { readers(func(r Reader) bool { return yield(r, since) }) })
+}
+
+// AddIdleEach is AddIdle with a time for each reader.
+func (t *Table) AddIdleEach(readers iter.Seq2[Reader, int64]) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	added := 0
-	for r := range readers {
+	for r, since := range readers {
 		if name := r.name(); t.Get(name) == nil || since < t.millisOf(name) {
 			t.set(name, Deletion{Millis: since})
 			t.changed(name)

@@ -113,3 +113,50 @@ func TestHeirGetsNoLongHistoryOfABrokerThatItsTopicHasSpreadTo(t *testing.T) {
 		require.Equal(f, []string{"recent"}, restarted{"c", body.ConsumePassively, noOffset}.read(f, f.b))
 	})
 }
+
+// A client sends heartbeats only to the brokers in its routes. Here those are the routes of another topic on broker-a.
+func TestBroadcasterMissesNothingOfATopicOnABrokerThatItHasNeverSeen(t *testing.T) {
+	early := func(f *fleet, kind body.ConsumeType) {
+		f.must("topic delete", "topic=T")
+		beatAndStop(f, f.a, kind)
+	}
+	for name, play := range map[string]func(*fleet, body.ConsumeType){
+		"both get the topic": func(f *fleet, kind body.ConsumeType) {
+			early(f, kind)
+			f.b.CreateTopic("T", 2, 6)
+			Elapse(time.Second)
+			f.a.CreateTopic("T", 2, 6)
+		},
+		"broker-a is down then": func(f *fleet, kind body.ConsumeType) {
+			early(f, kind)
+			f.a.HangUpAndStop()
+			f.b.CreateTopic("T", 2, 6)
+			Elapse(time.Minute)
+			f.a = Start(f, f.a.Setup)
+		},
+		"the topic's only broker is away": func(f *fleet, kind body.ConsumeType) {
+			f.must("topic delete", "topic=T")
+			f.b.CreateTopic("T", 2, 6)
+			f.b.MustSend("T", 1, "", "old")
+			f.later()
+			Elapse(time.Minute)
+			absences["restart"](f, func() { beatAndStop(f, f.a, kind) })
+		},
+	} {
+		for _, kind := range []body.ConsumeType{body.ConsumePassively, body.ConsumeActively} {
+			t.Run(fmt.Sprint(name, ", ", kind), func(t *testing.T) {
+				twoBrokers(t, "", func(f *fleet) {
+					Elapse(time.Minute)
+					play(f, kind)
+					f.b.MustSend("T", 1, "", "first")
+					Elapse(time.Minute)
+					f.later()
+					f.b.MustSend("T", 1, "", "second")
+					Elapse(3 * time.Minute)
+					require.Empty(f, restarted{"new", kind, noOffset}.read(f, f.b))
+					require.Equal(f, []string{"first", "second"}, restarted{"c", kind, noOffset}.read(f, f.b))
+				})
+			})
+		}
+	}
+}

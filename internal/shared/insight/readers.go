@@ -3,6 +3,8 @@ package insight
 // ReadersHeader is the header of SKYLARK_LIST_READERS. Without a topic, it asks for all.
 type ReadersHeader struct {
 	Topic string `ext:"topic"`
+	// Early asks for nothing but Readers.Early.
+	Early bool `ext:"early"`
 }
 
 // Readers is the response to SKYLARK_LIST_READERS.
@@ -19,6 +21,14 @@ type Readers struct {
 	Gap bool `json:"gap,omitempty"`
 	// Starting says that running consumers may be missing until their next heartbeat.
 	Starting bool `json:"starting,omitempty"`
+	// Early are the broadcasting consumers that have subscribed to a topic while the broker did not have it.
+	Early []EarlyReader `json:"early,omitempty"`
+}
+
+// EarlyReader is a Reader with the time in ms of its first heartbeat.
+type EarlyReader struct {
+	Reader
+	Since int64 `json:"since"`
 }
 
 // Reader is a consumer of a topic that keeps its own offsets. It need not be connected.

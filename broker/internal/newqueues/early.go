@@ -1,0 +1,51 @@
+package newqueues
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+
+	"skylark/broker/internal/stale"
+	"skylark/internal/shared/insight"
+)
+
+// A broadcasting consumer whose topic is in no route sends its heartbeats only to the brokers of its other topics. Those
+// lack the topic, so no question about it reaches them. They are asked when a topic comes here, and after an absence.
+
+// openEarly has a broker asked for such consumers, which are owed the messages from a time in ms on at most.
+func (p *peer) openEarly(since int64) { p.early = min(cmp.Or(p.early, since), since) }
+
+// askForEarly leaves a broker that has failed to the next tick, since it would delay each new topic.
+func (svc *Service) askForEarly(topicCame, periodic bool) (failure error) {
+	for name, p := range svc.peers {
+		if topicCame && p.up && p.data.Cluster == svc.o.Config.Broker().BrokerClusterName {
+			p.openEarly(svc.o.Clock.Millis() - newFor.Milliseconds())
+		}
+		if p.early == 0 || !p.up || p.silent && !periodic {
+			continue
+		}
+		theirs, err := svc.readersOn(bestAddr(p.data), &insight.ReadersHeader{Early: true})
+		if p.silent = err != nil; p.silent {
+			failure = fmt.Errorf("%s: %w", name, err)
+			continue
+		}
+		svc.adoptEarly(theirs.Early, p.early)
+		p.early = 0
+	}
+	return failure
+}
+
+// adoptEarly does what the heartbeats of some consumers would have done here, unless this broker knows them.
+func (svc *Service) adoptEarly(list []insight.EarlyReader, earliest int64) {
+	if len(list) == 0 || svc.o.Self.IsSlave() {
+		return
+	}
+	known, adopted := svc.listed(""), map[stale.Reader]int64{}
+	for _, e := range list {
+		r := stale.Reader{Group: e.Group, ClientID: e.Client, Topic: e.Topic}
+		if !known[e.Reader] && svc.isOrdinary(r.Topic) && svc.o.Writable(r.Topic) == nil && svc.o.Stale.IdleSince(r) == 0 {
+			adopted[r.BeforeTopic()] = max(e.Since, earliest)
+		}
+	}
+	svc.o.Stale.AddIdleEach(maps.All(adopted))
+}
