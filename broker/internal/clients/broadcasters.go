@@ -34,7 +34,8 @@ func (svc *Service) noteBroadcastStart(cl conn.Client, cd *body.ConsumerData) {
 		}
 		st.noteBroadcast(cd.GroupName, sd.Topic, when)
 	}
-	if cg := svc.members.Get(cd.GroupName); cg != nil && cg.Has(cl.Conn) {
+	// A member may still read on its other connection. If this is its next run, it shows that by asking for the ends.
+	if cg := svc.members.Get(cd.GroupName); cg != nil && (cg.Has(cl.Conn) || cg.Client(cl.ID) != nil) {
 		return
 	}
 	begin := st.Begin.Load()

@@ -112,3 +112,24 @@ func stateOn(p *Peer, b *Instance) *clients.Session {
 	require.FailNow(p.T, "no such connection")
 	return nil
 }
+
+// The Go client changes its proxy with each route. Its heartbeat takes the new way while a long poll waits on the old one.
+func TestBroadcasterOnASecondConnectionGetsNothingTwice(t *testing.T) {
+	b := StartBroker(t, "")
+	b.CreateTopic("T", 1, 6)
+	cd := Consumer(t, "B", 1, "T *")
+	cd.MessageModel = body.Broadcasting
+	old, moved, restarted := b.Dial(), b.Dial(), b.Dial()
+	old.Beat("c1", cd)
+	moved.Beat("c1", cd)
+	restarted.Beat("c1", cd)
+	b.MustSend("T", 0, "", "m")
+	b.WaitQueue("T", 0, 1)
+	require.Equal(t, []string{"m"}, Bodies(t, old.Do(PullRequest("B", "T", 0, 0, 0))))
+	require.Empty(t, Bodies(t, moved.Do(PullRequest("B", "T", 0, 1, 0))))
+
+	restarted.Call(codec.ReqGetMaxOffset, &codec.GetMaxOffsetRequestHeader{Topic: "T"}, nil)
+	answer, h := restarted.Pulled(restarted.Do(PullRequest("B", "T", 0, 1, 0)))
+	require.Equal(t, codec.RespPullRetryImmediately, answer.Code, "one that asks for the end is new")
+	require.Zero(t, h.NextBeginOffset)
+}
