@@ -34,8 +34,7 @@ func (svc *Service) noteBroadcastStart(cl conn.Client, cd *body.ConsumerData) {
 		}
 		st.noteBroadcast(cd.GroupName, sd.Topic, when)
 	}
-	// A member may still read on its other connection. If this is its next run, it shows that by asking for the ends.
-	if cg := svc.members.Get(cd.GroupName); cg != nil && (cg.Has(cl.Conn) || cg.Client(cl.ID) != nil) {
+	if cg := svc.members.Get(cd.GroupName); cg != nil && (cg.Has(cl.Conn) || dropBegins(cg, cl.ID)) {
 		return
 	}
 	begin := st.Begin.Load()
@@ -55,6 +54,18 @@ func (svc *Service) noteBroadcastStart(cl conn.Client, cd *body.ConsumerData) {
 			begin.Note(group, t.Name, id, max(svc.o.MaxOffset(t.Name, id), 0))
 		}
 	}
+}
+
+// dropBegins reports whether a client is a member on other connections, and forgets the ends that are noted there. It may
+// read a queue on any of them. One that has yet to begin shows that by asking for the end.
+func dropBegins(members *conn.Consumers, clientID string) (isMember bool) {
+	for _, other := range members.Clients() {
+		if s := SessionOf(other.Conn); other.ID == clientID && s != nil {
+			s.Begin.Store(nil)
+			isMember = true
+		}
+	}
+	return isMember
 }
 
 // noteBroadcaster puts a broadcasting consumer on the roster, and holds recent resets for it. It may stop before it pulls,

@@ -133,3 +133,17 @@ func TestBroadcasterOnASecondConnectionGetsNothingTwice(t *testing.T) {
 	require.Equal(t, codec.RespPullRetryImmediately, answer.Code, "one that asks for the end is new")
 	require.Zero(t, h.NextBeginOffset)
 }
+
+func TestBroadcasterThatReturnsToItsFirstConnectionGetsNothingTwice(t *testing.T) {
+	b := StartBroker(t, "")
+	b.CreateTopic("T", 1, 6)
+	cd := Consumer(t, "B", 1, "T *")
+	cd.MessageModel = body.Broadcasting
+	first, second := b.Dial(), b.Dial()
+	first.Beat("c1", cd)
+	second.Beat("c1", cd)
+	b.MustSend("T", 0, "", "m")
+	b.WaitQueue("T", 0, 1)
+	require.Equal(t, []string{"m"}, Bodies(t, second.Do(PullRequest("B", "T", 0, 0, 0))))
+	require.Empty(t, Bodies(t, first.Do(PullRequest("B", "T", 0, 1, 0))))
+}
