@@ -51,14 +51,14 @@ func (s *system) addMaster(name string, serve func(*client.Conn, *codec.Command)
 	s.addMasterOf("DefaultCluster", name, serve)
 }
 
-// addMasterOf has serve answer the proxy. It does not see the real brokers, which ask for a newcomer's offsets at any time.
+// addMasterOf has serve answer the proxy. It does not see the real brokers, which ask for its consumers at any time.
 func (s *system) addMasterOf(cluster, name string, serve func(*client.Conn, *codec.Command) *codec.Command) {
 	handler := func(c *client.Conn, req *codec.Command) *codec.Command {
-		if req.Code != codec.ReqGetAllConsumerOffset {
+		if req.Code != codec.ReqGetAllConsumerOffset && req.Code != codec.ReqListReaders {
 			return serve(c, req)
 		}
 		resp := codec.NewResponse(req, codec.RespSuccess, "")
-		resp.Body = []byte(`{"offsetTable":{}}`)
+		resp.Body = []byte("{}")
 		return resp
 	}
 	l, err := net.Listen("tcp", "127.0.0.1:0")
