@@ -135,12 +135,25 @@ func TestSendBack(t *testing.T) {
 	})
 }
 
+// standby is a Replica that only tells whether it lacks the state.
+type standby struct {
+	Replica
+	lacksState bool
+}
+
+func (r standby) LacksState() bool { return r.lacksState }
+
 func TestOffsets(t *testing.T) {
 	servicetest.Run(t, "", func(t *testing.T, e *servicetest.Env) {
 		svc := newService(t, e)
 		commit := codec.UpdateConsumerOffsetRequestHeader{ConsumerGroup: "g", Topic: "T", CommitOffset: 7}
 		require.NoError(t, svc.CommitOffset(&commit, servicetest.Remote))
-		at, err := svc.QueryOffset(&codec.QueryConsumerOffsetRequestHeader{ConsumerGroup: "g", Topic: "T"})
+		query := codec.QueryConsumerOffsetRequestHeader{ConsumerGroup: "g", Topic: "T"}
+		svc.o.Cluster = standby{lacksState: true}
+		_, err := svc.QueryOffset(&query)
+		servicetest.Refused(t, codec.RespServiceNotAvailable, err)
+		svc.o.Cluster = standby{}
+		at, err := svc.QueryOffset(&query)
 		require.NoError(t, err)
 		require.EqualValues(t, 7, at)
 		commit.QueueID = 2
