@@ -31,6 +31,8 @@ type Audit struct {
 	withoutEntries bool
 
 	deleted map[string]codec.PhyOffset
+	// trustsDeletions takes every record that names a topic in deleted at its word, which spares a search of all queues.
+	trustsDeletions bool
 	// entriesTo is the offset below which every record should have its queue entry.
 	entriesTo int64
 	// tail is set when the walk has to find the end of the log.
@@ -54,6 +56,7 @@ type Audit struct {
 	patches        []queue.Patch
 
 	suspects map[int64]seenRecord
+	orphans  map[uint64]queueEnd // by queueHash, see checkOrphan
 	claimed  base.Range
 	claims   []record.Lost // what the queues say of claimed
 }
@@ -61,7 +64,7 @@ type Audit struct {
 func newAudit(o *base.Settings, files []int64, queues queue.Reader, deleted map[string]codec.PhyOffset) *Audit {
 	return &Audit{o: o, files: files, deleted: deleted, log: commitlog.NewReader(o, record.CheckOf(o)),
 		probe: commitlog.NewReader(o, record.CheckLengths), queues: &queueReaders{source: queues},
-		suspects: make(map[int64]seenRecord)}
+		suspects: make(map[int64]seenRecord), orphans: make(map[uint64]queueEnd)}
 }
 
 func (a *Audit) err() error { return cmp.Or(a.log.Err, a.probe.Err, a.queues.err) }

@@ -11,10 +11,12 @@ import (
 // runAtStart is run for a start, which must not read every one of many queues. Entries serve only to judge records that
 // are damaged or out of order, so a walk that meets neither can do without them.
 func (a *Audit) runAtStart(from, to int64, marks *checkpoint.QueueMarks) error {
+	a.trustsDeletions = true
 	fresh := *a
 	restart := func() {
 		*a = fresh
 		clear(a.suspects)
+		clear(a.orphans)
 		a.queues.forget()
 	}
 	many := marks.Complete

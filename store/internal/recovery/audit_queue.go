@@ -57,6 +57,8 @@ func (a *Audit) checkEntries(d *record.Dispatch) {
 		if q.batch && q.audit.index >= 0 && !r.displaced {
 			a.checkRepeats(q, d, r.Place)
 		}
+	} else {
+		a.checkOrphan(d)
 	}
 	if a.o.LightDispatch() {
 		for l := d.LightEntries(); l.Next(); {
@@ -83,6 +85,11 @@ func (a *Audit) checkEntry(d *record.Dispatch, topic []byte, queueID int32, offs
 	if r.vouched && (p >= a.entriesTo || a.detailsMatch(q, e, d)) || d.Lost && e.IsBlank() {
 		return q, r
 	}
+	if e.PhyOffset == p && int(e.Size) == d.Size && !d.Lost && q.confirms(state.index, e.Base) && !q.confirms(state.index, offset) {
+		r.Place.Offset, r.vouched, r.displaced = e.Base, true, true
+		a.markMisplaced(r, r.Place)
+		return q, r
+	}
 	if p < a.firstRecord(q, p) {
 		return nil, r
 	}
@@ -91,6 +98,24 @@ func (a *Audit) checkEntry(d *record.Dispatch, topic []byte, queueID int32, offs
 	}
 	a.noteWrong(q, d, offset)
 	return q, r
+}
+
+// checkOrphan suspects a record that seems to be of a deleted topic, unless it continues or is continued by another one. It
+// may name a queue that began later.
+func (a *Audit) checkOrphan(d *record.Dispatch) {
+	if a.trustsDeletions && d.PhyOffset < a.deleted[string(d.Topic)] {
+		return
+	}
+	p, offset, key := int64(d.PhyOffset), int64(d.QueueOffset), queueHash(d.Topic, d.QueueID)
+	count := int64(record.InnerCount(d.Properties))
+	if last, known := a.orphans[key]; known && last.next == offset {
+		delete(a.suspects, last.phyOffset)
+	} else if len(a.suspects) < maxSuspects/2 { // the rest is for records of living queues
+		a.suspects[p] = seenRecord{storeTimestamp: a.storeTimestamp, displaced: true,
+			Lost: record.Lost{Range: base.Range{From: p, To: p + int64(d.Size)}, Place: record.Place{
+				QueueKey: base.QueueKey{Topic: string(d.Topic), QueueID: d.QueueID}, Offset: offset, Count: count}}}
+	}
+	a.orphans[key] = queueEnd{next: offset + count, phyOffset: p}
 }
 
 // noteWrong notes that the entry at the audit's index should be that of a record.
@@ -121,6 +146,14 @@ func (a *Audit) checkRepeats(q *queueReader, d *record.Dispatch, in record.Place
 			}
 		}
 	}
+}
+
+// confirms tells whether the neighbours of the i-th entry of a batch queue give it an offset. Record and entry both have that
+// field, so only a third can tell which is damaged.
+func (q *queueReader) confirms(i, offset int64) bool {
+	before, after := q.entry(i-1), q.entry(i+1)
+	return q.batch && ((i == 0 || before.Size > 0) && before.Next() == offset ||
+		after.Size > 0 && after.Base == offset+int64(q.entry(i).Count))
 }
 
 // countOf is the number of queue offsets that a record takes.
@@ -221,9 +254,10 @@ func (a *Audit) checkOrder(q *queueReader, r seenRecord) {
 		if follows && !r.vouched {
 			delete(a.suspects, last.From)
 		}
-		isolated := !follows || r.displaced && last.vouched
+		contradicted := r.displaced || r.From < a.entriesTo // also if it names the offset after the queue's last
+		isolated := !follows || contradicted && last.vouched
 		if !last.Place.Known() {
-			isolated = r.displaced || q.entry(q.audit.index-1).Size <= 0 && (r.Place.Offset > 0 || q.end == 0)
+			isolated = contradicted || q.entry(q.audit.index-1).Size <= 0 && (r.Place.Offset > 0 || q.end == 0)
 		}
 		if !r.vouched && isolated && len(a.suspects) < maxSuspects {
 			a.suspects[r.From] = r
