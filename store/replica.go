@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"math"
 	"sync"
 	"sync/atomic"
@@ -304,6 +305,11 @@ func (s *MessageStore) WholeTo() PhyOffset { return PhyOffset(s.cl.RecordBoundar
 // Suspect has the log mended in the background if no record starts where a slave has stopped reading it. A slave cannot copy
 // past a damaged size or magic code. It does not wait.
 func (s *MessageStore) Suspect(p PhyOffset) { s.scrub.Suspect(p) }
+
+// CheckLog compares the log with the queues from an offset on, which may lie within a record, and mends it as the scrubber
+// does. After each step it yields how far it has come. It ends where the dispatch was when it began, or when the log is cut or
+// the store closes. It waits for the disk.
+func (s *MessageStore) CheckLog(from PhyOffset) iter.Seq[PhyOffset] { return s.scrub.CheckFrom(from) }
 
 // AwaitsQueueEnds tells, with StopAtLoss, that a lost record which a replica may still supply can be the last one of a queue
 // that does not know of it. As a master, the store would give its queue offset to another message.

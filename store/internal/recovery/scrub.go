@@ -21,6 +21,8 @@ const (
 	scrubWindowBytes = 64 << 10
 	// scrubChunkBytes of the log are checked before what was found is repaired.
 	scrubChunkBytes = 16 << 20
+	// scrubChunkQueues end a chunk earlier, since each costs a read and a buffer.
+	scrubChunkQueues = 8192
 	// scrubDelay after the start the first pass begins.
 	scrubDelay = time.Second
 	// The replicas are asked for lost records after firstRestoreDelay, then half as often each time.
@@ -34,6 +36,7 @@ type Scrubber struct {
 	repairs *Repairer
 	index   *index.Service
 	running sync.WaitGroup
+	closing sync.RWMutex // read-locked by those who check on goroutines of their own
 
 	// suspects has the offset that Suspect was last told of.
 	suspects chan int64
@@ -56,7 +59,11 @@ func (c *Scrubber) Start() {
 }
 
 // Close waits for the goroutines, which end with the repairer.
-func (c *Scrubber) Close() { c.running.Wait() }
+func (c *Scrubber) Close() {
+	c.closing.Lock()
+	defer c.closing.Unlock()
+	c.running.Wait()
+}
 
 func (c *Scrubber) restoreLost() {
 	r := c.repairs
@@ -172,12 +179,14 @@ type scrubWalk struct {
 	pace func(n int) error
 	keys *index.Audit // nil leaves the index out
 	sums *entrySums   // unless nil, it takes the place of reading entries
+
+	trustsDeletions bool // see Audit
 }
 
 // prepare sets up the audit of the chunk that starts at an offset.
 func (w *scrubWalk) prepare(a *Audit, at int64) {
 	read := a.log.Read
-	a.log.MaxBytes, a.withoutEntries = scrubWindowBytes, w.sums != nil
+	a.log.MaxBytes, a.withoutEntries, a.trustsDeletions = scrubWindowBytes, w.sums != nil, w.trustsDeletions
 	a.log.Read = func(b []byte, offset int64) error {
 		if err := w.pace(len(b)); err != nil {
 			return err
@@ -191,31 +200,41 @@ func (w *scrubWalk) prepare(a *Audit, at int64) {
 		if w.sums != nil {
 			w.sums.addRecord(d, a.deleted)
 		}
-		return a.end < at+scrubChunkBytes && len(a.damage) == 0
+		return a.end < at+scrubChunkBytes && a.queues.opened < scrubChunkQueues && len(a.damage) == 0
 	}
 }
 
 func (c *Scrubber) walk(w scrubWalk) (failed error) {
-	r := c.repairs
 	for at := w.From; at < w.To; c.position.Store(at) {
-		at = max(at, int64(r.cl.MinOffset()))
-		reached, err := r.check(at, w.To, func(a *Audit) { w.prepare(a, at) })
-		switch {
-		case w.pace(0) != nil:
-			return failed // after a cut, at is no record boundary any more
-		case errors.Is(err, base.ErrStoreChanged):
-			err = r.checkAll(base.Range{From: at, To: reached})
-		case reached == at: // the file cannot be opened, or has just expired
-			if reached = at - at%r.cl.Files.FileSize + r.cl.Files.FileSize; w.keys != nil {
-				w.keys.Err = cmp.Or(err, base.ErrStoreChanged)
-			}
-		}
-		if !errors.Is(err, base.ErrStoreChanged) && at >= int64(r.cl.MinOffset()) {
+		reached, err := c.step(w, at)
+		if w.pace(0) != nil {
+			break // after a cut, at is no record boundary any more
+		} else if !errors.Is(err, base.ErrStoreChanged) {
 			failed = cmp.Or(failed, err)
 		}
 		at = reached
 	}
 	return failed
+}
+
+// step checks the chunk that starts at an offset, and returns the start of the next.
+func (c *Scrubber) step(w scrubWalk, at int64) (reached int64, err error) {
+	r := c.repairs
+	at = max(at, int64(r.cl.MinOffset()))
+	reached, err = r.check(at, w.To, func(a *Audit) { w.prepare(a, at) })
+	switch {
+	case w.pace(0) != nil:
+	case errors.Is(err, base.ErrStoreChanged):
+		err = r.checkAll(base.Range{From: at, To: reached})
+	case reached == at: // the file cannot be opened, or has just expired
+		if reached = at - at%r.cl.Files.FileSize + r.cl.Files.FileSize; w.keys != nil {
+			w.keys.Err = cmp.Or(err, base.ErrStoreChanged)
+		}
+	}
+	if at < int64(r.cl.MinOffset()) {
+		return reached, nil
+	}
+	return reached, err
 }
 
 // idleScrubPause is the least pause while nothing is put: a wake-up costs more than the work between two short ones.

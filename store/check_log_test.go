@@ -1,0 +1,99 @@
+package store
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"skylark/codec"
+	"skylark/internal/vfs"
+	"skylark/store/internal/base"
+	"skylark/store/internal/record"
+)
+
+// topicAt is the position of the topic in the record of m.
+func topicAt(m *codec.Message) int64 { return record.BodyAt + 4 + int64(len(m.Body)) + 1 }
+
+// A slave's log may end at any byte, also where a producer has put the image of a record into a body.
+func TestCheckLogFromAnyOffsetLeavesAnIntactLogAlone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		sp := newSpecimen(t, 24, func(i int, m *codec.Message, at PhyOffset) {
+			image, err := codec.AppendRecord(nil, testMessage(m.Topic, m.QueueID, "forged"))
+			require.NoError(t, err)
+			codec.PatchRecord(image, QueueOffset(i/len(specimenQueues)), at+record.BodyAt+4, 1)
+			m.Body = append(image, m.Body...)
+		})
+		s := new(quorum).start(t, sp.stopped)
+		want, end := logBytes(s), s.MaxPhyOffset()
+		for from := range end {
+			steps := slices.Collect(s.CheckLog(from))
+			require.Equal(t, []PhyOffset{end}, steps, "from %d", from)
+		}
+		require.Empty(t, slices.Collect(s.CheckLog(end)))
+		require.Equal(t, want, logBytes(s))
+		require.Equal(t, "0", s.RuntimeInfo()["damagedRecords"])
+	})
+}
+
+func TestCheckLogFindsARecordThatNamesTheWrongPlace(t *testing.T) {
+	kinds := map[string]func(*Options){
+		"few queues":  func(*Options) {},
+		"many queues": func(o *Options) { o.FewQueues = 1 },
+		"key-value":   func(o *Options) { o.KeyValueQueues = true },
+	}
+	for kind, change := range kinds {
+		t.Run(kind, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				fs, q, rnd := vfs.NewMem(), new(quorum), rand.New(rand.NewPCG(3, 4))
+				s := q.start(t, fs, change)
+				q.up.Store(true)
+				var messages []*codec.Message
+				for i := range 40 {
+					k := specimenQueues[rnd.IntN(len(specimenQueues))]
+					messages = append(messages, testMessage(k.Topic, k.QueueID, fmt.Sprintf("%400d", i)))
+					mustPut(t, s, messages[i])
+					awaitDispatch(t, s)
+					q.logs = []string{logBytes(s)}
+					for _, m := range []*codec.Message{messages[0], messages[rnd.IntN(i+1)], messages[i]} {
+						for _, position := range []int64{record.QueueIDAt + 3, record.QueueOffsetAt + 7, topicAt(m)} {
+							at := int64(m.PhyOffset) + position
+							corruptLog(t, fs, base.Range{From: at, To: at + 1}, flipBit)
+							require.NotEmpty(t, slices.Collect(s.CheckLog(PhyOffset(rnd.Int64N(at)))))
+							elapse(time.Second)
+							require.True(t, q.logs[0] == logBytes(s), "byte %d of the record at %d", position, m.PhyOffset)
+						}
+					}
+				}
+			})
+		})
+	}
+}
+
+// Such a record looks like one of a deleted topic, which rightly has no entry.
+func TestReadRestoresARecordThatNamesALaterOrDeletedQueue(t *testing.T) {
+	for _, deleted := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			fs, q, k := vfs.NewMem(), new(quorum), specimenQueues[0]
+			s, first := q.start(t, fs), testMessage(k.Topic, k.QueueID, "first")
+			for _, m := range []*codec.Message{first, testMessage("U", 0, "other"), testMessage(k.Topic, k.QueueID, "second")} {
+				m.Properties = []byte("TAGS\x01t\x02")
+				mustPut(t, s, m)
+			}
+			awaitDispatch(t, s)
+			if deleted {
+				require.NoError(t, s.DeleteTopic("U"))
+			}
+			q.logs = []string{logBytes(s)}
+			q.up.Store(true)
+			require.NoError(t, fs.Corrupt(logFile(0), topicAt(first), 1, flipBit))
+			var consumer reader
+			consumer.readFor(s, k, time.Minute)
+			require.Equal(t, 2, consumer.count)
+		})
+	}
+}
