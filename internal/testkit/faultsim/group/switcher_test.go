@@ -216,7 +216,9 @@ func (w *world) strikeMovingRetries() {
 	for range 5 {
 		s.send()
 	}
-	s.consume(100)
+	if s.consume(100); from == pushing {
+		w.pass(10 * time.Second) // the broker has to see this member, or it moves the retries at its next look
+	}
 	s.become(to)
 	w.pass(5 * time.Second)
 	seen := int64(w.epochs(master).MaxOffset)
