@@ -4,6 +4,7 @@ package ha
 
 import (
 	"context"
+	"fmt"
 	"net"
 	"sync"
 	"syscall"
@@ -28,6 +29,12 @@ func processorTime() time.Duration {
 // BenchmarkCatchUp copies a log of 256 MiB over loopback to an empty slave, both on the disk of the test's directory. The
 // CPU time is that of both sides, with the slave's queues.
 func BenchmarkCatchUp(b *testing.B) {
+	for _, queues := range []int{1, 1000, 20_000} {
+		b.Run(fmt.Sprint("queues=", queues), func(b *testing.B) { benchmarkCatchUp(b, queues) })
+	}
+}
+
+func benchmarkCatchUp(b *testing.B, queues int) {
 	const total = 256 << 20
 	live := &Live{HeartbeatInterval: 5 * time.Second, HousekeepingInterval: 20 * time.Second, TransferBatchBytes: 32 << 10,
 		MaxGapNotInSync: 1 << 30, SlaveTimeout: time.Second}
@@ -42,9 +49,12 @@ func BenchmarkCatchUp(b *testing.B) {
 	m := open(b.TempDir())
 	require.NoError(b, m.Start())
 	body := make([]byte, 1024)
-	for m.MaxPhyOffset() < total {
-		put := m.Append(&codec.Message{Topic: "T", QueueID: 1, Body: body})
+	for i := 0; m.MaxPhyOffset() < total; i = (i + 1) % queues {
+		put := m.Append(&codec.Message{Topic: fmt.Sprint("T", i/8), QueueID: int32(i % 8), Body: body})
 		require.Equal(b, store.PutOK, put.Status, "%v", put.Err)
+	}
+	for m.DispatchBehindBytes() > 0 {
+		<-time.After(time.Millisecond)
 	}
 	h := NewHAService(Options{Log: m, Clock: clock.System, Slog: quietLog, Live: func() *Live { return live }})
 	l, err := net.Listen("tcp", "127.0.0.1:0")

@@ -54,7 +54,8 @@
 // A report that no slave can make (negative, beyond the log, beyond what was sent) closes the connection and confirms
 // nothing. A slave compares the end of its log with the master's each time it connects, by asking for bytes it has already;
 // where they differ it is cut there and follows the master, where Java's slave reconnects for ever or stores the wrong
-// bytes. Nothing of this needs the other side to be ours.
+// bytes. Nothing of this needs the other side to be ours. A master compares a slave's backlog with its own queues before it
+// sends it (backlog_check.go).
 //
 // # Costs
 //

@@ -67,6 +67,7 @@ type replicaConn struct {
 
 	sending  sync.Mutex // held for a turn, by the sender even while the socket is full; before mu
 	out      frameWriter
+	check    backlogCheck
 	caughtUp bool // the last bytes sent were the log's last, and the sender has not seen that yet
 
 	mu     sync.Mutex // guards these and the protocol's state
@@ -84,7 +85,7 @@ func (c *replicaConn) setUp(conn net.Conn, loops reactor.StreamReader, log Maste
 	protocol masterProtocol) {
 	c.remote, c.loops, c.log, c.clock, c.live, c.protocol = conn.RemoteAddr(), loops, log, clk, live, protocol
 	c.wakeup, c.stop = make(chan struct{}, 1), make(chan struct{})
-	c.labels = new(sync.RWMutex)
+	c.labels, c.check = new(sync.RWMutex), newBacklogCheck(log)
 	if tcp, ok := conn.(*net.TCPConn); ok {
 		_ = tcp.SetNoDelay(true)
 	}
@@ -160,6 +161,9 @@ func (c *replicaConn) prepare(live *Live) (pause, error) {
 	c.mu.Unlock()
 	if budget <= 0 {
 		return pause{limit: nextSecond(now)}, nil
+	}
+	if budget = min(budget, c.check.sendable(what.From, c.stop)); budget == 0 {
+		return pause{limit: gatherTime}, nil
 	}
 	n := c.gather(what.From, budget, frame)
 	if n == 0 {

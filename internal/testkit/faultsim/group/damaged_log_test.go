@@ -196,6 +196,57 @@ func TestNewDiskGetsPastDamageInTheMastersLog(t *testing.T) {
 	}
 }
 
+// No checksum covers these fields, and only the master has a queue entry that contradicts them. A record at offset 0 would pass
+// for the start of a recreated topic, and one at the end of the other queue would take the place of its next message.
+func TestReplicaCopiesNoRecordThatNamesTheWrongQueue(t *testing.T) {
+	t.Parallel()
+	for field, other := range map[string]slot{"queue id": {topic: topic, queueID: 1}, "topic": {topic: "orderr"}} {
+		for _, offset := range []int{0, 1, 2} {
+			for disk, leave := range map[string]func(*machine){"new": (*machine).wipe, "old": (*machine).stop} {
+				t.Run(fmt.Sprint(field, "/", offset, "/", disk), func(t *testing.T) {
+					singleRun(t, majority+syncFlush+"scrubBytesPerSecond=0\n", func(r *rig, master *machine) {
+						copyMisplacedRecord(r, master, other, offset, leave)
+					})
+				})
+			}
+		}
+	}
+}
+
+// copyMisplacedRecord has a record of another queue name the first queue of the usual topic while one replica is away.
+func copyMisplacedRecord(r *rig, master *machine, other slot, offset int, leave func(*machine)) {
+	r.must(master, putTopic(other.topic, 2))
+	r.awaitSync()
+	copier, usual := r.others(master)[0], slot{topic: topic}
+	leave(copier)
+	want := map[slot][]string{}
+	var places []codec.PhyOffset
+	for _, to := range []slot{usual, usual, other, other, other, usual} {
+		m := r.newMessage(plain, to.topic, to.queueID)
+		_, at := stored(r.must(master, m.request()))
+		want[to], places = append(want[to], m.body), append(places, at)
+	}
+	elapse(time.Minute)
+	at, position := int64(places[2+offset]), queueIDEnd
+	if other.topic != topic {
+		position = bytes.Index(recordsOf(master, 0, math.MaxInt64)[at], []byte(other.topic)) + len(other.topic) - 1
+	}
+	sure(0, master.disk.Corrupt(logFile(0), at+int64(position), 1, func(b []byte) { b[0] ^= 1 }))
+	copier.start()
+	r.awaitComplete(copier)
+	r.makeMaster(copier)
+	for from, bodies := range want {
+		var got []string
+		for _, d := range r.readQueue(copier, consumers, from) {
+			got = append(got, d.body)
+		}
+		if !slices.Equal(got, bodies) {
+			r.fatalf("message lost: %v has %v of %v", from, got, bodies)
+		}
+	}
+	r.expectEqualReplicas(r.awaitSync())
+}
+
 // The record is at the end of the log, where no checkpoint says that it was confirmed.
 func TestDamagedStateRecordLosesNoChange(t *testing.T) {
 	t.Parallel()

@@ -6,8 +6,12 @@ import (
 	"slices"
 	"time"
 
+	"skylark/codec"
 	"skylark/internal/vfs"
 )
+
+// The last bytes of two fields of a record that no checksum covers.
+const queueIDEnd, queueOffsetEnd = 15, 27
 
 // span is a part of one log file.
 type span struct{ from, to int64 }
@@ -66,15 +70,46 @@ func (w *world) damageLog() {
 		m.stop()
 		m.start()
 	}
+	w.awaitRestored(want, others...)
+}
+
+// awaitRestored ends an episode when some brokers have the right bytes in the damaged span, unless that has expired.
+func (w *world) awaitRestored(want []byte, machines ...*machine) {
 	if !within(3*time.Minute, func() bool {
-		return !slices.ContainsFunc(others, func(m *machine) bool {
-			return m.logFiles()[0] <= damaged.from && !bytes.Equal(damaged.bytesAt(m), want)
+		return !slices.ContainsFunc(machines, func(m *machine) bool {
+			return m.logFiles()[0] <= w.damaged.from && !bytes.Equal(w.damaged.bytesAt(m), want)
 		})
 	}) {
-		w.fatalf("message lost: %v is not restored", damaged)
+		w.fatalf("message lost: %v is not restored", w.damaged)
 	}
 	w.stopClients()
 	elapse(time.Minute) // the queue locks of so long an episode expire one after the other
+}
+
+// copyDamagedLog has a new disk copy the log of a master in which a message names another queue or offset.
+func (w *world) copyDamagedLog() {
+	w.pass(w.someTime())
+	master := w.awaitSync()
+	copier, from := pick(w.rnd, w.others(master)...), w.agedTo
+	for _, m := range w.brokers {
+		from = max(from, m.logFiles()[0])
+	}
+	records := recordsOf(master, from, confirmedOffset(master))
+	maps.DeleteFunc(records, func(_ int64, b []byte) bool { return string(sure(codec.ParseRecord(b, false)).Topic) != topic })
+	if w.awaitSync(); len(records) == 0 {
+		return
+	}
+	at := pick(w.rnd, slices.Sorted(maps.Keys(records))...)
+	w.damaged = span{at, at + int64(len(records[at]))}
+	defer func() { w.damaged = span{} }()
+	want, position := w.damaged.bytesAt(master), pick[int64](w.rnd, queueIDEnd, queueOffsetEnd)
+	w.note("damage byte %d of %v on %v", position, w.damaged, master)
+	sure(0, master.disk.Corrupt(logFile(at-at%logFileSize), at%logFileSize+position, 1, func(b []byte) { b[0] ^= 1 }))
+	w.forgetful = append(w.forgetful, copier)
+	copier.wipe()
+	copier.start()
+	w.awaitComplete(copier)
+	w.awaitRestored(want, master, copier)
 }
 
 // drawDamage chooses a record, several of them, or a file from the middle of the log. Most are recent, and so still awaited.

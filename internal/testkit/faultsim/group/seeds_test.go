@@ -184,6 +184,8 @@ func (w *world) chooseFaults() func() {
 		return pick(w.rnd, w.tierLosesObjects, w.tierLosesObjects, w.forgetTierSettings)
 	case n >= 26 && n < 28 && w.has(majority):
 		return w.damageLog
+	case n == 28 && w.has(majority):
+		return w.copyDamagedLog
 	case n >= 29:
 		return w.killWithLateLog
 	case n%3 == 0 && w.switching:
