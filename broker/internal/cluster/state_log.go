@@ -248,8 +248,11 @@ func (node *Node) Standby() bool {
 	return node.controlled != nil && (node.o.Self.IsSlave() || !node.o.State.Leading())
 }
 
-// LacksState reports that Standby holds, and that no snapshot has given this replica all of the state.
-func (node *Node) LacksState() bool { return node.Standby() && !node.o.State.Status().Complete }
+// LacksState reports that Standby holds, and that no snapshot has given this replica all of the state, or that a damaged
+// record may be the last state record.
+func (node *Node) LacksState() bool {
+	return node.Standby() && (!node.o.State.Status().Complete || node.o.Store.AwaitsQueueEnds())
+}
 
 // RefuseInStandby returns ErrNotMaster if Standby holds.
 func (node *Node) RefuseInStandby() error {

@@ -148,10 +148,18 @@ func (q *Pull) sender() resets.Client {
 	return c
 }
 
+// CheckOffsets returns an error if no client may be told a group's offset. It may wait.
+func (svc *Service) CheckOffsets() error {
+	if svc.o.Cluster.LacksState() { // after the loss of a disk or of a state record, its offsets may be missing or old
+		return refusal.New(codec.RespServiceNotAvailable, "this replica has not copied the consumer offsets yet")
+	}
+	return nil
+}
+
 // QueryOffset returns the offset at which a group continues in a queue.
 func (svc *Service) QueryOffset(h *codec.QueryConsumerOffsetRequestHeader) (codec.QueueOffset, error) {
-	if svc.o.Cluster.LacksState() { // after the loss of a disk or of a state record, its offsets may be missing or old
-		return 0, refusal.New(codec.RespServiceNotAvailable, "this replica has not copied the consumer offsets yet")
+	if err := svc.CheckOffsets(); err != nil {
+		return 0, err
 	}
 	if at, ok := svc.o.Offsets.Query(h.ConsumerGroup, h.Topic, h.QueueID); ok {
 		return at, nil

@@ -50,6 +50,13 @@ func (q *Pull) check() (ok bool, outcome pullOutcome) {
 	if !q.group.Config.ConsumeEnable {
 		return q.refusef(codec.RespNoPermission, codec.ForbiddenGroup, "subscription group no permission, %s", q.group.Name)
 	}
+	if q.requested == -1 && svc.o.Self.IsSlave() { // it stands for an offset query, see serve
+		if !q.MayWait {
+			return false, pullWouldWait
+		} else if err := svc.CheckOffsets(); err != nil {
+			return q.refuseWith(err)
+		}
+	}
 	if err := q.toPhysical(); err != nil {
 		return q.refuseWith(err)
 	}

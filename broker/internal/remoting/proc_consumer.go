@@ -89,6 +89,9 @@ func (p *consumerProcessor) offset(r *rpc.Request, h *codec.QueryConsumerOffsetR
 		return at, err
 	}
 	if resp, ok := p.static.serve(r, &h.TopicHeader, h.Topic, h.QueueID, func(q *statictopic.Queue) response {
+		if err := p.consume.CheckOffsets(); err != nil {
+			return result(err)
+		}
 		at, err := p.static.ConsumerOffset(q, *h, query)
 		if err == nil && p.static.IsLocal(q.Head) {
 			p.consume.NoteResume(c, h.ConsumerGroup, h.Topic, q.Head.QueueID)

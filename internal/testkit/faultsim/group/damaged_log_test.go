@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"skylark/codec"
+	"skylark/codec/body"
 	"skylark/internal/ops"
 )
 
@@ -455,28 +456,34 @@ func TestParkedPopWakesWhenADamagedRecordIsBack(t *testing.T) {
 	})
 }
 
+// slaveWithOldOffset returns the only running replica. It has lost the record that moved the consumers from 1 to 2.
+func (r *rig) slaveWithOldOffset(master *machine, name string) *machine {
+	for range 2 {
+		r.must(master, r.newMessage(plain, name, 0).request())
+	}
+	r.must(master, commit(consumers, slot{name, 0, 1}))
+	elapse(time.Minute)
+	_, from := stored(r.must(master, r.newMessage(plain, name, 0).request()))
+	r.must(master, commit(consumers, slot{name, 0, 2}))
+	elapse(1500 * time.Millisecond) // the slaves save that it is confirmed, but not yet their offsets
+	r.cutPower(r.brokers...)
+	slave := r.others(master)[0]
+	for at, record := range recordsOf(slave, 0, math.MaxInt64) {
+		if at > int64(from) && bytes.Contains(record, []byte(codec.StateTopic)) {
+			slave.damageRecord(at)
+		}
+	}
+	slave.start()
+	elapse(5 * time.Second)
+	return slave
+}
+
 // A consumer keeps the answer, and would repeat all that its group has finished since.
 func TestReplicaWithADamagedStateRecordTellsNoOldOffset(t *testing.T) {
 	t.Parallel()
 	singleRun(t, majority+syncFlush, func(r *rig, master *machine) {
 		r.awaitSync()
-		for range 2 {
-			r.must(master, r.newMessage(plain, topic, 0).request())
-		}
-		r.must(master, commit(consumers, slot{topic, 0, 1}))
-		elapse(time.Minute)
-		_, from := stored(r.must(master, r.newMessage(plain, topic, 0).request()))
-		r.must(master, commit(consumers, slot{topic, 0, 2}))
-		elapse(1500 * time.Millisecond) // the slaves save that it is confirmed, but not yet their offsets
-		r.cutPower(r.brokers...)
-		slave := r.others(master)[0]
-		for at, record := range recordsOf(slave, 0, math.MaxInt64) {
-			if at > int64(from) && bytes.Contains(record, []byte(codec.StateTopic)) {
-				slave.damageRecord(at)
-			}
-		}
-		slave.start()
-		elapse(5 * time.Second)
+		slave := r.slaveWithOldOffset(master, topic)
 		query := request(codec.ReqQueryConsumerOffset,
 			&codec.QueryConsumerOffsetRequestHeader{ConsumerGroup: consumers, Topic: topic}, nil)
 		if answer := r.observer.callAt(slave, query); answer == nil || answer.Code != codec.RespServiceNotAvailable {
@@ -487,6 +494,47 @@ func TestReplicaWithADamagedStateRecordTellsNoOldOffset(t *testing.T) {
 		}
 		if at := offsetIn(r.must(r.awaitService(), query)); at != 2 {
 			r.fatalf("offset undone: the master answers %d", at)
+		}
+	})
+}
+
+func TestReplicaWithADamagedStateRecordTellsNoOldOffsetOfAStaticTopic(t *testing.T) {
+	t.Parallel()
+	singleRun(t, majority+syncFlush, func(r *rig, master *machine) {
+		r.awaitSync()
+		create := putTopic("static", 2)
+		create.Code, create.Body = codec.ReqUpdateAndCreateStaticTopic, sure(body.Encode(&body.TopicQueueMappingDetail{
+			TopicQueueMappingInfo: body.TopicQueueMappingInfo{Topic: "static", Scope: codec.MetadataScopeGlobal,
+				BrokerName: brokerName, Epoch: 1, TotalQueues: 1},
+			HostedQueues: map[int32][]body.LogicQueueMappingItem{0: {{BrokerName: brokerName, QueueID: 1, EndOffset: -1}}}}))
+		r.must(master, create)
+		slave := r.slaveWithOldOffset(master, "static")
+		for id, logical := range []bool{true, false} { // both name the same queue
+			answer := r.observer.callAt(slave, request(codec.ReqQueryConsumerOffset, &codec.QueryConsumerOffsetRequestHeader{
+				TopicHeader: codec.TopicHeader{Logical: &logical}, ConsumerGroup: consumers, Topic: "static",
+				QueueID: int32(id)}, nil))
+			if answer == nil || answer.Code != codec.RespServiceNotAvailable {
+				r.fatalf("offset undone: with logical=%v the replica answers %v", logical, answer)
+			}
+		}
+	})
+}
+
+// An orderly consumer of Java 4 pulls at -1 after its offset query has failed, and commits the offset that it is moved to.
+func TestReplicaWithADamagedStateRecordMovesNoPullToAnOldOffset(t *testing.T) {
+	t.Parallel()
+	singleRun(t, majority+syncFlush+"slaveReadEnable=true\n", func(r *rig, master *machine) {
+		r.awaitSync()
+		slave, unplaced := r.slaveWithOldOffset(master, topic), slot{topic, 0, -1}
+		answer := r.observer.callAt(slave, pull(consumers, unplaced))
+		if answer == nil || answer.Code != codec.RespServiceNotAvailable {
+			r.fatalf("offset undone: the replica answers %v", answer)
+		}
+		for _, m := range r.others(slave) {
+			m.start()
+		}
+		if at := skipsTo(r.observer.callAt(r.awaitService(), pull(consumers, unplaced))); at != 2 {
+			r.fatalf("offset undone: the master moves the pull to %d", at)
 		}
 	})
 }
