@@ -155,6 +155,7 @@ func (run *retiring) stored(ctx context.Context, l *look) (list remainders, _ er
 	read, readers := map[string][]string{}, readersOf(append([]*holdings{h}, run.others...)...)
 	readersHere := readersOf(h)
 	for _, g := range groups {
+		list.add("passed over", g.Name, g.PassedOver)
 		for _, topic := range union(run.broadcasts.get(g.Name).topics, g.Topics) {
 			read[topic] = append(read[topic], g.Name)
 		}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"skylark/codec"
@@ -35,8 +36,15 @@ type unread struct {
 	offline []string
 	// mayGrow says that consumers with unread messages may be reconnecting.
 	mayGrow bool
-	// doubt, if not nil, says why consumers with unread messages may be unknown.
+	// doubt, if not nil, says why consumers may miss messages even when none is unread.
 	doubt *phrase
+	// passedOver counts what the groups have missed while their filters differed, and resets recover it.
+	passedOver int64
+	resets     []string
+}
+
+func (u unread) missed() *phrase {
+	return phrasef("%d messages were passed over in the removed queues", u.passedOver)
 }
 
 func (u unread) phrase() *phrase {
@@ -57,6 +65,9 @@ func (sh *shrink) plan(ctx context.Context, p *Plan, action string, drain bool) 
 	if !drain {
 		if left.offline = nil; err == nil && left.messages > 0 {
 			action = sh.s.textf("%s; hides %s", action, left.phrase())
+		}
+		if left.passedOver > 0 {
+			sh.s.warnf("%s", left.missed())
 		}
 		p.addRequest(sh.s, sh.broker, action, Request(codec.ReqUpdateAndCreateTopic, &sh.after))
 		return nil
@@ -101,7 +112,7 @@ func (sh *shrink) unread(ctx context.Context) (u unread, _ error) {
 			sh.s.warnf("the group %s is given up, and may miss messages", name)
 			continue
 		}
-		lag, err := sh.lagOf(ctx, name, queues)
+		lag, err := sh.lagOf(ctx, &u, name, queues)
 		if err != nil {
 			return u, err
 		}
@@ -110,6 +121,9 @@ func (sh *shrink) unread(ctx context.Context) (u unread, _ error) {
 		if lag > 0 {
 			u.messages, u.byGroup = u.messages+lag, append(u.byGroup, fmt.Sprintf("%s: %d", name, lag))
 		}
+	}
+	if u.doubt == nil && u.passedOver > 0 {
+		u.doubt = phrasef("%s; give them up with --abandon GROUP, or run: %s", u.missed(), strings.Join(u.resets, "; "))
 	}
 	return u, nil
 }
@@ -144,8 +158,9 @@ func (sh *shrink) readers(ctx context.Context) ([]string, error) {
 	return slices.DeleteFunc(list.GroupList, insight.IsOwnGroup), err
 }
 
-// lagOf goes by a group's offsets, by what its members tell, or else by its last pulls.
-func (sh *shrink) lagOf(ctx context.Context, group string, queues []Queue) (int64, error) {
+// lagOf goes by a group's offsets, by what its members tell, or else by its last pulls. It adds to u what the group has
+// passed over.
+func (sh *shrink) lagOf(ctx context.Context, u *unread, group string, queues []Queue) (int64, error) {
 	g, err := sh.s.inspect(ctx, sh.broker, &insight.GroupHeader{Group: group})
 	if KindOf(err) == NotFound { // it is deleted, or only a slave has seen it
 		if g = new(insight.Group); len(sh.broadcasts.get(group).recorded) == 0 {
@@ -170,7 +185,11 @@ func (sh *shrink) lagOf(ctx context.Context, group string, queues []Queue) (int6
 	var counted []string
 	for _, q := range slices.Concat(g.Queues, g.Hidden) {
 		if q.Topic == sh.after.Topic && q.ID >= sh.after.ReadQueueNums && q.ID < sh.before.ReadQueueNums {
-			lag, counted = lag+q.Lag, []string{q.Topic}
+			if lag, counted = lag+q.Lag, []string{q.Topic}; q.PassedOver != nil {
+				u.passedOver += q.PassedOver.Count
+				u.resets = append(u.resets, resetCommand(group,
+					body.MessageQueue{Topic: q.Topic, BrokerName: sh.broker.Name, QueueID: q.ID}, q.PassedOver.First))
+			}
 		}
 	}
 	unpulled, _, err := seen.lagByPulls(ctx, sh.broker, g.Pulled, counted, drained)

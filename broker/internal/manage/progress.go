@@ -217,6 +217,9 @@ func (svc *Service) GroupSummaries() []insight.GroupSummary {
 		}
 		svc.EachQueue(g.Name, open, func(q insight.Queue) {
 			s.Lag, s.LagMillis = s.Lag+q.Lag, max(s.LagMillis, q.LagMillis)
+			if q.PassedOver != nil {
+				s.PassedOver += q.PassedOver.Count
+			}
 			if q.ID == 0 && !codec.IsRetryTopic(q.Topic) {
 				s.Topics = append(s.Topics, q.Topic)
 			}

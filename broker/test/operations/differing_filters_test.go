@@ -245,3 +245,57 @@ func TestStoryKnowsTheAcksBeyondAnOrderedGroupsOffset(t *testing.T) {
 		})
 	}
 }
+
+// passOverInTheLastQueue leaves group g without lag, but with 20 messages that it has missed in queue 1 of T.
+func (f *fleet) passOverInTheLastQueue() {
+	f.a.CreateTopic("T", 2, 6)
+	f.members("T A", "T B")
+	f.popTag("B")
+	f.a.SendN("T", 1, 20)
+	Elapse(time.Second)
+	require.Empty(f, f.popTag("B"))
+	require.EqualValues(f, 20, f.passedOver())
+}
+
+func (f *fleet) recoverTheLastQueue() {
+	f.must("group reset", "group=g topic=T queue=1 onlyBack=true toOffset=0")
+	got := f.popTag("A")
+	require.Len(f, got, 20)
+	for _, m := range got {
+		f.a.MustAck(m)
+	}
+}
+
+func TestQueueWithPassedOverMessagesIsNotRemoved(t *testing.T) {
+	const reason = "20 messages were passed over in the removed queues; give them up with --abandon GROUP, or run: " +
+		"skylark admin group reset g T --broker broker-a --queue 1 --only-back --to-offset 0"
+	for name, then := range map[string]func(*fleet){
+		"recovered": func(f *fleet) { f.recoverTheLastQueue(); f.must("topic update", "topic=T queues=1") },
+		"abandoned": func(f *fleet) { f.must("topic update", "topic=T queues=1 abandon=g") },
+		"hidden": func(f *fleet) {
+			f.must("topic update", "topic=T queues=1 noDrain=true")
+			require.Contains(f, f.warnings(), "20 messages were passed over in the removed queues")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			twoBrokers(t, "", func(f *fleet) {
+				f.passOverInTheLastQueue()
+				f.fails("topic update", "topic=T queues=1", reason)
+				require.Contains(f, f.warnings(), reason)
+				require.EqualValues(f, 20, f.passedOver())
+				then(f)
+				require.EqualValues(f, 1, f.a.Topics.Get("T").Config.ReadQueueNums)
+			})
+		})
+	}
+}
+
+func TestBrokerWithPassedOverMessagesIsNotRetired(t *testing.T) {
+	twoBrokers(t, "", func(f *fleet) {
+		f.must("broker join", "name=broker-b grace=0s")
+		f.passOverInTheLastQueue()
+		f.fails("broker retire", "name=broker-a grace=0s", "left behind: g (passed over: 20)")
+		f.recoverTheLastQueue()
+		f.must("broker retire", "name=broker-a grace=0s")
+	})
+}

@@ -16,6 +16,7 @@ type GroupSummary struct {
 	LagMillis   int64    `json:"lagMillis,omitempty"`
 	Rate        float64  `json:"rate,omitempty"`
 	DeadLetters int64    `json:"deadLetters,omitempty"`
+	PassedOver  int64    `json:"passedOver,omitempty"`
 	// Pulled is Group.Pulled, if the request has the field WithReaders.
 	Pulled []PulledQueue `json:"pulled,omitempty"`
 }

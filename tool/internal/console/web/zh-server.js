@@ -320,6 +320,8 @@ export default {
   // Removed queues and passed-over messages
   "skylark admin group reset {} {} --broker {} --queue {} --only-back --to-offset {}": 'skylark admin group reset {} {} --broker {} --queue {} --only-back --to-offset {}',
   "{} unread messages in the removed queues ({})": '被移除队列中的 {} 条未读消息（{}）',
+  "{} messages were passed over in the removed queues": '被移除队列中有 {} 条消息被跳过',
+  "{}; give them up with --abandon GROUP, or run: {}": '{}；可用 --abandon GROUP 放弃它们，或运行：{}',
   "{}; hides {}": '{}；将隐藏{}',
   "{}; first drains {}": '{}；先消费完{}',
   "the unread messages of {} cannot be counted; --abandon GROUP or --no-drain gives them up: {}": '无法统计 {} 的未读消息；可用 --abandon GROUP 或 --no-drain 放弃它们：{}',
