@@ -56,6 +56,8 @@ type look struct {
 // finalError is one that waiting does not cure.
 type finalError struct{ error }
 
+func (e finalError) Wording() error { return e.error }
+
 var errUndone = finalError{errors.New("the retirement was undone, or a new master does not know of it; repeat the command")}
 
 // RetireBroker empties a replica group. The brokers keep how far it has come, so it can be repeated.

@@ -254,7 +254,7 @@ func (sh *shrink) update(ctx context.Context, h codec.CreateTopicRequestHeader) 
 	}
 	now := configs[0].Value
 	if max(now.ReadQueueNums, now.WriteQueueNums) > sh.before.ReadQueueNums {
-		return errorf("topic %s has gained queues meanwhile; repeat the change", h.Topic)
+		return finalError{errorf("topic %s has gained queues meanwhile; repeat the change", h.Topic)}
 	}
 	if h.Perm == sh.before.Perm {
 		h.Perm = now.Perm
@@ -290,11 +290,30 @@ func (sh *shrink) run(ctx context.Context, p *Plan) error {
 		if err = errors.Join(err, unknown); err == nil && slices.Equal(ends, drained) {
 			return sh.update(final, sh.after)
 		}
-		if err = errors.Join(err, sh.update(final, draining)); err != nil {
+		if err = errors.Join(err, sh.restore(final, draining)); err != nil {
 			return err
 		}
 	}
 	return errorf("producers still send to the queues that %s is to lose, so those are still read", sh.after.Topic)
+}
+
+// restore makes the queues readable again. It outlasts a failover, since a repeated command would find them gone.
+func (sh *shrink) restore(ctx context.Context, draining codec.CreateTopicRequestHeader) error {
+	for began, try := time.Now(), *sh; ; {
+		err := try.update(ctx, draining)
+		if _, final := errors.AsType[finalError](err); err == nil || final || KindOf(err) != Failed {
+			return err
+		} else if time.Since(began) > commitDelay {
+			return errorf("the removed queues may hide late messages; bring them back with --queues %d, and repeat the "+
+				"change: %w", draining.ReadQueueNums, err)
+		}
+		Wait(ctx, lookInterval)
+		try.s = sh.s.fork()
+		try.s.Broker = ""
+		if replicas, err := try.s.replicasOf(ctx, sh.broker.Name); err == nil {
+			try.broker = replicas[0]
+		}
+	}
 }
 
 // awaitDrained returns the ends that all groups have reached. It fails when their lag has stopped falling.

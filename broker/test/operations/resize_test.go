@@ -442,3 +442,29 @@ func TestRetiredBrokerRefusesGRPCSends(t *testing.T) {
 	require.ErrorContains(t, ErrorOf(c.TrySend("refused", nil)), "retired")
 	require.Len(t, c.Receive(1, nil), 1)
 }
+
+// A producer with the old route may have added a message just before the removal.
+func TestRemovedQueuesComeBackIfTheMasterFailsBeforeTheLastCheck(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		network := mem.NewNetwork()
+		dial := client.DialerFunc(func(ctx context.Context, _, addr string) (net.Conn, error) { return network.Dial(ctx, addr) })
+		f := newFleet(t, network, dial)
+		replicas := StartGuidedOn(t, network, dial).VirtualQuorum(network, fleetConf, 3000)
+		f.a = replicas[0]
+		f.a.CreateTopic("T", 2, 6)
+		Elapse(time.Minute)
+		p, err := f.plan("topic update", "topic=T queues=1")
+		require.NoError(t, err)
+		done, slaves := make(chan error), replicas[1:]
+		go func() { done <- p.Run(t.Context(), nil) }()
+		Elapse(250 * time.Millisecond)
+		require.EqualValues(t, 1, f.a.Topics.Get("T").Config.ReadQueueNums)
+		f.a.HangUpAndStop()
+		require.ErrorContains(t, <-done, "unreachable")
+		Elapse(time.Minute)
+		master := slaves[slices.IndexFunc(slaves, func(b *Instance) bool { return !b.Self.IsSlave() })]
+		require.EqualValues(t, 2, master.Topics.Get("T").Config.ReadQueueNums)
+		f.must("topic update", "topic=T queues=1")
+		require.EqualValues(t, 1, master.Topics.Get("T").Config.ReadQueueNums)
+	})
+}

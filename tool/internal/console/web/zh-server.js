@@ -322,6 +322,7 @@ export default {
   "{} unread messages in the removed queues ({})": '被移除队列中的 {} 条未读消息（{}）',
   "{} messages were passed over in the removed queues": '被移除队列中有 {} 条消息被跳过',
   "{}; give them up with --abandon GROUP, or run: {}": '{}；可用 --abandon GROUP 放弃它们，或运行：{}',
+  "the removed queues may hide late messages; bring them back with --queues {}, and repeat the change: {}": '被移除的队列中可能藏有迟到的消息；请用 --queues {} 恢复这些队列，然后重新执行该变更：{}',
   "{}; hides {}": '{}；将隐藏{}',
   "{}; first drains {}": '{}；先消费完{}',
   "the unread messages of {} cannot be counted; --abandon GROUP or --no-drain gives them up: {}": '无法统计 {} 的未读消息；可用 --abandon GROUP 或 --no-drain 放弃它们：{}',
