@@ -254,6 +254,9 @@ func (node *Node) LacksState() bool {
 	return node.Standby() && (!node.o.State.Status().Complete || node.o.Store.AwaitsQueueEnds())
 }
 
+// PollsTables reports that the last master wrote no state records.
+func (node *Node) PollsTables() bool { return node.o.State.Polling() }
+
 // RefuseInStandby returns ErrNotMaster if Standby holds.
 func (node *Node) RefuseInStandby() error {
 	if node.Standby() {

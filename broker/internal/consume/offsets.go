@@ -150,10 +150,14 @@ func (q *Pull) sender() resets.Client {
 
 // CheckOffsets returns an error if no client may be told a group's offset. It may wait.
 func (svc *Service) CheckOffsets() error {
-	if svc.o.Cluster.LacksState() { // after the loss of a disk or of a state record, its offsets may be missing or old
-		return refusal.New(codec.RespServiceNotAvailable, "this replica has not copied the consumer offsets yet")
+	if c := svc.o.Cluster; c.LacksState() && !c.PollsTables() { // it has lost a disk or a state record, so they may be old
+		return offsetsNotCopied()
 	}
 	return nil
+}
+
+func offsetsNotCopied() error {
+	return refusal.New(codec.RespServiceNotAvailable, "this replica has not copied the consumer offsets yet")
 }
 
 // QueryOffset returns the offset at which a group continues in a queue.
@@ -163,6 +167,8 @@ func (svc *Service) QueryOffset(h *codec.QueryConsumerOffsetRequestHeader) (code
 	}
 	if at, ok := svc.o.Offsets.Query(h.ConsumerGroup, h.Topic, h.QueueID); ok {
 		return at, nil
+	} else if svc.o.Cluster.LacksState() {
+		return 0, offsetsNotCopied()
 	}
 	if err := svc.o.Self.CheckTables(); err != nil {
 		return 0, err

@@ -88,6 +88,8 @@ type Replica interface {
 	Linked() bool
 	// LacksState reports that controllers decide the role, and that this replica has not got the group's tables yet.
 	LacksState() bool
+	// PollsTables reports that the last master wrote no state records, so that the slave copies its tables.
+	PollsTables() bool
 	// AdoptTopic adds the queues of a topic that the log has and the table lacks.
 	AdoptTopic(name string)
 	// PushModes has a master's slaves copy the request modes.

@@ -138,10 +138,26 @@ func TestSendBack(t *testing.T) {
 // standby is a Replica that only tells whether it lacks the state.
 type standby struct {
 	Replica
-	lacksState bool
+	lacksState, polls bool
 }
 
-func (r standby) LacksState() bool { return r.lacksState }
+func (r standby) LacksState() bool  { return r.lacksState }
+func (r standby) PollsTables() bool { return r.polls }
+
+// Its master writes no state records, so none can be missing.
+func TestSlaveThatPollsTellsOnlyTheOffsetsThatItHas(t *testing.T) {
+	servicetest.Run(t, "", func(t *testing.T, e *servicetest.Env) {
+		svc := newService(t, e)
+		require.NoError(t, svc.CommitOffset(&codec.UpdateConsumerOffsetRequestHeader{ConsumerGroup: "g", Topic: "T",
+			CommitOffset: 7}, servicetest.Remote))
+		svc.o.Cluster = standby{lacksState: true, polls: true}
+		at, err := svc.QueryOffset(&codec.QueryConsumerOffsetRequestHeader{ConsumerGroup: "g", Topic: "T"})
+		require.NoError(t, err)
+		require.EqualValues(t, 7, at)
+		_, err = svc.QueryOffset(&codec.QueryConsumerOffsetRequestHeader{ConsumerGroup: "g", Topic: "T", QueueID: 1})
+		servicetest.Refused(t, codec.RespServiceNotAvailable, err)
+	})
+}
 
 func TestOffsets(t *testing.T) {
 	servicetest.Run(t, "", func(t *testing.T, e *servicetest.Env) {
