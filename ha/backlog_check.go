@@ -7,9 +7,9 @@ import (
 	"skylark/store"
 )
 
-// No checksum covers the topic, queue id and queue offset of a record. Only its queue entry shows that they are damaged, and a
-// slave makes its entries from the record. So the master compares what its log held when a slave connected with its queues,
-// and sends it only then. Later bytes come from memory.
+// No checksum covers the topic, queue id and queue offset of a record. Only its queue entry shows that they are damaged,
+// and a slave makes its entries from the record. So the master compares what its log held when a slave connected with its
+// queues, and sends it only then. Later bytes come from memory.
 
 // checker is a MasterLog that has queues to compare with.
 type checker interface {

@@ -307,8 +307,8 @@ func (s *MessageStore) WholeTo() PhyOffset { return PhyOffset(s.cl.RecordBoundar
 func (s *MessageStore) Suspect(p PhyOffset) { s.scrub.Suspect(p) }
 
 // CheckLog compares the log with the queues from an offset on, which may lie within a record, and mends it as the scrubber
-// does. After each step it yields how far it has come. It ends where the dispatch was when it began, or when the log is cut or
-// the store closes. It waits for the disk.
+// does. After each step it yields how far it has come. It ends where the dispatch was when it began, or when the log is cut
+// or the store closes. It waits for the disk.
 func (s *MessageStore) CheckLog(from PhyOffset) iter.Seq[PhyOffset] { return s.scrub.CheckFrom(from) }
 
 // AwaitsQueueEnds tells, with StopAtLoss, that a lost record which a replica may still supply can be the last one of a queue

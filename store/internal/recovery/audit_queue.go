@@ -85,7 +85,8 @@ func (a *Audit) checkEntry(d *record.Dispatch, topic []byte, queueID int32, offs
 	if r.vouched && (p >= a.entriesTo || a.detailsMatch(q, e, d)) || d.Lost && e.IsBlank() {
 		return q, r
 	}
-	if e.PhyOffset == p && int(e.Size) == d.Size && !d.Lost && q.confirms(state.index, e.Base) && !q.confirms(state.index, offset) {
+	if e.PhyOffset == p && int(e.Size) == d.Size && !d.Lost &&
+		q.confirms(state.index, e.Base) && !q.confirms(state.index, offset) {
 		r.Place.Offset, r.vouched, r.displaced = e.Base, true, true
 		a.markMisplaced(r, r.Place)
 		return q, r
@@ -148,8 +149,8 @@ func (a *Audit) checkRepeats(q *queueReader, d *record.Dispatch, in record.Place
 	}
 }
 
-// confirms tells whether the neighbours of the i-th entry of a batch queue give it an offset. Record and entry both have that
-// field, so only a third can tell which is damaged.
+// confirms tells whether the neighbours of the i-th entry of a batch queue give it an offset. Record and entry both have
+// that field, so only a third can tell which is damaged.
 func (q *queueReader) confirms(i, offset int64) bool {
 	before, after := q.entry(i-1), q.entry(i+1)
 	return q.batch && ((i == 0 || before.Size > 0) && before.Next() == offset ||

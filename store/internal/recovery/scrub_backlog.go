@@ -50,8 +50,8 @@ func (c *Scrubber) whileOpen(f func()) bool {
 	return true
 }
 
-// boundaryBefore returns the last offset up to p to which a queue entry points, or else the start of its file. A walk must not
-// begin at a record that nothing vouches for: it may be part of a body, and what follows it would count as damage.
+// boundaryBefore returns the last offset up to p to which a queue entry points, or else the start of its file. A walk must
+// not begin at a record that nothing vouches for: it may be part of a body, and what follows it would count as damage.
 func (r *Repairer) boundaryBefore(p int64) int64 {
 	a := auditOf(r.cl, r.queues)
 	defer a.log.Files.Close()

@@ -197,8 +197,8 @@ func TestNewDiskGetsPastDamageInTheMastersLog(t *testing.T) {
 	}
 }
 
-// No checksum covers these fields, and only the master has a queue entry that contradicts them. A record at offset 0 would pass
-// for the start of a recreated topic, and one at the end of the other queue would take the place of its next message.
+// No checksum covers these fields, and only the master has a queue entry that contradicts them. A record at offset 0 would
+// pass for the start of a recreated topic, and one at the end of the other queue would take the place of its next message.
 func TestReplicaCopiesNoRecordThatNamesTheWrongQueue(t *testing.T) {
 	t.Parallel()
 	for field, other := range map[string]slot{"queue id": {topic: topic, queueID: 1}, "topic": {topic: "orderr"}} {
