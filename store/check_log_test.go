@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -96,4 +97,29 @@ func TestReadRestoresARecordThatNamesALaterOrDeletedQueue(t *testing.T) {
 			require.Equal(t, 2, consumer.count)
 		})
 	}
+}
+
+func TestCheckLogGoesOnInStepsThroughRepairs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fs, q := vfs.NewMem(), new(quorum)
+		s := q.start(t, fs, func(o *Options) { o.MappedFileSizeCommitLog, o.MaxMessageSize = 40<<20, 2<<20 })
+		var messages []*codec.Message
+		for i := range 36 {
+			messages = append(messages, testMessage("T", int32(i%2), strings.Repeat("x", 1<<20)))
+			mustPut(t, s, messages[i])
+		}
+		awaitDispatch(t, s)
+		q.logs = []string{logBytes(s)}
+		q.up.Store(true)
+		for _, m := range []*codec.Message{messages[18], messages[35]} {
+			require.NoError(t, fs.Corrupt(logFile(0), int64(m.PhyOffset)+record.QueueIDAt+3, 1, flipBit))
+		}
+		var steps []PhyOffset
+		for to := range s.CheckLog(0) {
+			elapse(time.Second)
+			require.True(t, q.logs[0][:to] == logBytes(s)[:to], "before %d", to)
+			steps = append(steps, to)
+		}
+		require.Equal(t, []PhyOffset{messages[16].PhyOffset, messages[32].PhyOffset, s.MaxPhyOffset()}, steps)
+	})
 }

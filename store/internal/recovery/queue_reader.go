@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// queueWindowBytes is the most that is buffered of one queue.
-	queueWindowBytes = 16 << 10
+	// queueWindowBytes is the most that is buffered of one queue; of those beyond the first wideWindows, narrowWindowBytes.
+	queueWindowBytes, wideWindows, narrowWindowBytes = 16 << 10, 1024, 1 << 10
 	// maxZeroEntries in a row are taken for the end of a queue, fewer for damage.
 	maxZeroEntries = 1024
 )
@@ -96,6 +96,9 @@ func (r *queueReaders) get(topic []byte, queueID int32) *queueReader {
 		return q
 	}
 	q := r.open(base.QueueKey{Topic: string(topic), QueueID: queueID})
+	if r.opened >= wideWindows {
+		q.entries.MaxBytes = narrowWindowBytes
+	}
 	if r.byTopic == nil {
 		r.byTopic = make(map[string]map[int32]*queueReader)
 	}

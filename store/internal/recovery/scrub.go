@@ -180,12 +180,16 @@ type scrubWalk struct {
 	keys *index.Audit // nil leaves the index out
 	sums *entrySums   // unless nil, it takes the place of reading entries
 
-	trustsDeletions bool // see Audit
+	kept            *keptReaders // unless nil, the chunks share their readers
+	trustsDeletions bool         // see Audit
 }
 
 // prepare sets up the audit of the chunk that starts at an offset.
 func (w *scrubWalk) prepare(a *Audit, at int64) {
-	read := a.log.Read
+	if w.kept != nil {
+		w.kept.lend(a)
+	}
+	read, opened := a.log.Read, a.queues.opened
 	a.log.MaxBytes, a.withoutEntries, a.trustsDeletions = scrubWindowBytes, w.sums != nil, w.trustsDeletions
 	a.log.Read = func(b []byte, offset int64) error {
 		if err := w.pace(len(b)); err != nil {
@@ -200,7 +204,7 @@ func (w *scrubWalk) prepare(a *Audit, at int64) {
 		if w.sums != nil {
 			w.sums.addRecord(d, a.deleted)
 		}
-		return a.end < at+scrubChunkBytes && a.queues.opened < scrubChunkQueues && len(a.damage) == 0
+		return a.end < at+scrubChunkBytes && a.queues.opened < opened+scrubChunkQueues && len(a.damage) == 0
 	}
 }
 

@@ -17,7 +17,7 @@ func (c *Scrubber) CheckFrom(from codec.PhyOffset) iter.Seq[codec.PhyOffset] {
 	return func(yield func(codec.PhyOffset) bool) {
 		r := c.repairs
 		w := scrubWalk{Range: base.Range{From: int64(from), To: int64(r.dispatched())}, pace: c.pacer(false),
-			trustsDeletions: r.queues.Many()}
+			kept: &keptReaders{version: r.queues.Version}, trustsDeletions: r.queues.Many()}
 		if w.From >= w.To || !c.whileOpen(func() { w.From = r.boundaryBefore(w.From) }) {
 			return
 		}
@@ -37,6 +37,29 @@ func (c *Scrubber) CheckFrom(from codec.PhyOffset) iter.Seq[codec.PhyOffset] {
 			}
 		}
 	}
+}
+
+// maxKeptReaders take about 64 MB.
+const maxKeptReaders = 1 << 15
+
+// keptReaders spare a walk over many queues most reads of their files. They serve while the queues only grow.
+type keptReaders struct {
+	version func() uint64 // of the queues
+	madeAt  uint64
+	readers *queueReaders
+}
+
+// lend gives an audit the readers of the one before.
+func (k *keptReaders) lend(a *Audit) {
+	if now := k.version(); k.readers == nil || now != k.madeAt || k.readers.err != nil || k.readers.opened > maxKeptReaders {
+		k.readers, k.madeAt = a.queues, now
+	}
+	for _, queues := range k.readers.byTopic {
+		for _, q := range queues {
+			q.audit = queueAudit{}
+		}
+	}
+	a.queues = k.readers
 }
 
 // whileOpen calls f unless the store closes, which waits for f then.
