@@ -75,6 +75,30 @@ func TestCheckLogFindsARecordThatNamesTheWrongPlace(t *testing.T) {
 	}
 }
 
+// A slave would give it no entry. Without a quorum there may be no other copy, and its own entry still serves.
+func TestCheckLogRestoresARecordThatPassesForAHalfMessage(t *testing.T) {
+	for _, inQuorum := range []bool{true, false} {
+		synctest.Test(t, func(t *testing.T) {
+			fs, q, k := vfs.NewMem(), new(quorum), specimenQueues[0]
+			s := q.start(t, fs, func(o *Options) { o.StopAtLoss = inQuorum })
+			half := testMessage(k.Topic, k.QueueID, "half")
+			half.SysFlag = codec.SysFlagTransactionPrepared
+			mustPut(t, s, testMessage(k.Topic, k.QueueID, "whole"))
+			mustPut(t, s, half)
+			awaitDispatch(t, s)
+			q.logs = []string{logBytes(s)}
+			q.up.Store(inQuorum)
+			require.NoError(t, fs.Corrupt(logFile(0), record.SysFlagAt+3, 1, func(b []byte) {
+				b[0] ^= byte(codec.SysFlagTransactionPrepared)
+			}))
+			require.NotEmpty(t, slices.Collect(s.CheckLog(0)))
+			elapse(time.Minute)
+			require.Equal(t, inQuorum, q.logs[0] == logBytes(s))
+			require.Equal(t, map[QueueOffset]string{0: "whole"}, consume(t, s, k))
+		})
+	}
+}
+
 // Such a record looks like one of a deleted topic, which rightly has no entry.
 func TestReadRestoresARecordThatNamesALaterOrDeletedQueue(t *testing.T) {
 	for _, deleted := range []bool{false, true} {

@@ -43,7 +43,10 @@ type queueAudit struct {
 
 // checkEntries checks the entries of an intact record.
 func (a *Audit) checkEntries(d *record.Dispatch) {
-	if !d.Consumable() || a.withoutEntries {
+	if a.withoutEntries {
+		return
+	} else if !d.Consumable() {
+		a.checkUnqueued(d)
 		return
 	}
 	if int64(d.PhyOffset) < a.entriesTo {
@@ -99,6 +102,15 @@ func (a *Audit) checkEntry(d *record.Dispatch, topic []byte, queueID int32, offs
 	}
 	a.noteWrong(q, d, offset)
 	return q, r
+}
+
+// checkUnqueued condemns a record that has an entry although its flags keep it out of the queues, as they would on a new
+// replica. Only a quorum is sure of another copy. Elsewhere the entry is worth more, since it still serves the message.
+func (a *Audit) checkUnqueued(d *record.Dispatch) {
+	if p := int64(d.PhyOffset); a.o.Live().StopAtLoss && !d.IsLoss() && a.hasEntry(p) {
+		a.markMisplaced(seenRecord{Lost: record.Lost{Range: base.Range{From: p, To: p + int64(d.Size)}},
+			storeTimestamp: a.storeTimestamp, displaced: true}, record.Place{})
+	}
 }
 
 // checkOrphan suspects a record that seems to be of a deleted topic, unless it continues or is continued by another one. It
