@@ -96,6 +96,7 @@ func (a *Audit) walk(from, to int64) error {
 
 // judge follows a walk.
 func (a *Audit) judge() error {
+	defer a.probe.Files.Close()
 	a.judgeSuspects()
 	slices.SortFunc(a.damage, func(x, y *logDamage) int { return cmp.Compare(x.From, y.From) })
 	return a.err()

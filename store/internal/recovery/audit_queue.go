@@ -338,11 +338,21 @@ func (a *Audit) judgeSuspects() {
 		topic, queue, offset := says.Topic != is.Topic, says.QueueID != is.QueueID, says.Offset != is.Offset
 		oneField := topic != queue != offset && !(topic && queue)
 		// In a batch queue the offset is a field of the entry, which may be the damaged one.
-		if batch := a.queues.get([]byte(is.Topic), is.QueueID).batch; r.To == c.To && oneField &&
-			len(says.Topic) == len(is.Topic) && !(offset && batch) {
+		if q := a.queues.get([]byte(is.Topic), is.QueueID); r.To == c.To && oneField &&
+			len(says.Topic) == len(is.Topic) && !(offset && (q.batch || a.sharesShift(q, is.Offset, says.Offset))) {
 			a.markMisplaced(r, is)
 		}
 	}
+}
+
+// sharesShift tells that the record of the i-th entry, which names another offset, is in step with that of a neighbour. Java's
+// broker can leave such a run, and a walk may meet only one record of it.
+func (a *Audit) sharesShift(q *queueReader, i, named int64) bool {
+	inStep := func(step int64) bool {
+		offset, ok := a.recordOf(q, q.entry(i+step))
+		return ok && offset == named+step
+	}
+	return inStep(-1) || inStep(1)
 }
 
 // markMisplaced declares a well-formed record damaged. place is where it really stood.
