@@ -8,9 +8,11 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"skylark/codec"
 	"skylark/internal/vfs"
 	"skylark/store/internal/base"
 	"skylark/store/internal/record"
+	"skylark/store/internal/recovery"
 )
 
 // Java's broker can leave a queue in which all records from some place on name other offsets than their entries have. A
@@ -42,4 +44,28 @@ func TestCheckLogLeavesAShiftedQueueAlone(t *testing.T) {
 			require.Equal(t, 8, consumer.count, "shift %d", shift)
 		})
 	}
+}
+
+// The check for a slave can begin when its broker is already a slave itself, and cuts its log.
+func TestCheckLogEndsIfTheLogIsCutAsItBegins(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := new(quorum).start(t, vfs.NewMem())
+		var messages []*codec.Message
+		for i := range 8 {
+			messages = append(messages, testMessage("T", 0, "body"))
+			mustPut(t, s, messages[i])
+		}
+		awaitDispatch(t, s)
+		s.Follow()
+		repairs := recovery.NewRepairer(s.o, s.cl, s.queues, &s.flags, func() PhyOffset {
+			end := s.reput.where()
+			require.NoError(t, s.TruncateLog(messages[4].PhyOffset))
+			return end
+		})
+		defer repairs.Close()
+		scrub := recovery.NewScrubber(repairs, s.index)
+		steps := slices.Collect(scrub.CheckFrom(0))
+		require.Zero(t, scrub.Counters()["damagedRecords"])
+		require.Empty(t, steps)
+	})
 }

@@ -16,7 +16,8 @@ const maxStepAttempts = 16
 func (c *Scrubber) CheckFrom(from codec.PhyOffset) iter.Seq[codec.PhyOffset] {
 	return func(yield func(codec.PhyOffset) bool) {
 		r := c.repairs
-		w := scrubWalk{Range: base.Range{From: int64(from), To: int64(r.dispatched())}, pace: c.pacer(false),
+		pace := c.pacer(false) // first, so that it notices a cut that makes the end void
+		w := scrubWalk{Range: base.Range{From: int64(from), To: int64(r.dispatched())}, pace: pace,
 			kept: &keptReaders{version: r.queues.Version}, trustsDeletions: r.queues.Many()}
 		if w.From >= w.To || !c.whileOpen(func() { w.From = r.boundaryBefore(w.From) }) {
 			return
