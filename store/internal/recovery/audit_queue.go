@@ -329,7 +329,7 @@ func (a *Audit) judgeSuspects() {
 	}
 	at := slices.Collect(maps.Keys(a.suspects))
 	suspect := func(p int64) bool { return a.suspects[p].Place.Known() }
-	for _, c := range a.queues.claims(base.Range{From: slices.Min(at), To: slices.Max(at) + 1}, suspect) {
+	for _, c := range a.queues.claims(base.Range{From: slices.Min(at), To: slices.Max(at) + 1}, a.possibleHomes(), suspect) {
 		r := a.suspects[c.From]
 		says, is := r.Place, c.Place
 		if says.QueueKey == is.QueueKey && says.Offset < is.Offset && is.Offset < says.Next() {
@@ -343,6 +343,17 @@ func (a *Audit) judgeSuspects() {
 			a.markMisplaced(r, is)
 		}
 	}
+}
+
+// possibleHomes picks the queues that differ from what a suspect names in one field at most. Lone records of deleted topics
+// are suspects too, so an intact store must not pay for a search of all queues.
+func (a *Audit) possibleHomes() func(base.QueueKey) bool {
+	type shape struct{ topicBytes, queueID int }
+	topics, shapes := make(map[string]bool), make(map[shape]bool)
+	for _, r := range a.suspects {
+		topics[r.Place.Topic], shapes[shape{len(r.Place.Topic), int(r.Place.QueueID)}] = true, true
+	}
+	return func(k base.QueueKey) bool { return topics[k.Topic] || shapes[shape{len(k.Topic), int(k.QueueID)}] }
 }
 
 // sharesShift tells that the record of the i-th entry, which names another offset, is in step with that of a neighbour. Java's

@@ -148,7 +148,7 @@ func (a *Audit) maxRecordBytes() int64 { return int64(a.o.Live().MaxMessageSize)
 func (a *Audit) claimsFrom(p int64) (claims []record.Lost, to int64) {
 	if p < a.claimed.From || p >= a.claimed.To {
 		a.claimed = base.Range{From: p, To: min(p+claimSpanBytes, a.log.Files.FileEnd(p))}
-		a.claims = a.queues.claims(a.claimed, func(int64) bool { return true })
+		a.claims = a.queues.claims(a.claimed, func(base.QueueKey) bool { return true }, func(int64) bool { return true })
 	}
 	i := sort.Search(len(a.claims), func(i int) bool { return a.claims[i].From >= p })
 	return a.claims[i:], a.claimed.To

@@ -156,13 +156,15 @@ func (r *queueReaders) all(yield func(*queueReader) bool) {
 	}
 }
 
-// claims returns what the queues say stands in a range of the log, in its order, as far as keep wants it. Light queues
-// are left out: they only repeat the entries of others.
-func (r *queueReaders) claims(in base.Range, keep func(phyOffset int64) bool) (claims []record.Lost) {
-	for q := range r.all {
-		if codec.IsLMQ(q.Topic) {
+// claims returns what the queues that ask picks say stands in a range of the log, in its order, as far as keep wants it.
+// Light queues are left out: they only repeat the entries of others.
+func (r *queueReaders) claims(in base.Range, ask func(base.QueueKey) bool, keep func(phyOffset int64) bool,
+) (claims []record.Lost) {
+	for _, k := range r.list() {
+		if r.err != nil || codec.IsLMQ(k.Topic) || !ask(k) {
 			continue
 		}
+		q := r.open(k)
 		var last queue.Ref // the entries of a filler are all the same
 		q.each(in, func(_ int64, e queue.Entry) {
 			if e.Ref != last && e.Size >= record.MinBytes && keep(e.PhyOffset) {
