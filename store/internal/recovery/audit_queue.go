@@ -356,8 +356,8 @@ func (a *Audit) possibleHomes() func(base.QueueKey) bool {
 	return func(k base.QueueKey) bool { return topics[k.Topic] || shapes[shape{len(k.Topic), int(k.QueueID)}] }
 }
 
-// sharesShift tells that the record of the i-th entry, which names another offset, is in step with that of a neighbour. Java's
-// broker can leave such a run, and a walk may meet only one record of it.
+// sharesShift tells that the record of the i-th entry, which names another offset, is in step with that of a neighbour.
+// Java's broker can leave such a run, and a walk may meet only one record of it.
 func (a *Audit) sharesShift(q *queueReader, i, named int64) bool {
 	inStep := func(step int64) bool {
 		offset, ok := a.recordOf(q, q.entry(i+step))

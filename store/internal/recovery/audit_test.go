@@ -56,7 +56,8 @@ func (e *emptyQueues) Extent(s queue.Stream) (base.Range, error) {
 // Each step of a check may meet a lone record of a deleted topic, and a slave waits for that step.
 func TestSuspectIsSoughtOnlyWhereOneFieldExplainsIt(t *testing.T) {
 	possible := []base.QueueKey{{Topic: "Gone", QueueID: 1}, {Topic: "Gone", QueueID: 2}, {Topic: "Gong", QueueID: 1}}
-	queues := &emptyQueues{keys: append([]base.QueueKey{{Topic: "Gong", QueueID: 2}, {Topic: "Other", QueueID: 1}}, possible...)}
+	others := []base.QueueKey{{Topic: "Gong", QueueID: 2}, {Topic: "Other", QueueID: 1}}
+	queues := &emptyQueues{keys: append(others, possible...)}
 	a := newAudit(testutil.Settings(vfs.NewMem(), "/store"), nil, queues, nil)
 	a.checkOrphan(&record.Dispatch{Topic: []byte("Gone"), QueueID: 1, Size: 100})
 	require.NoError(t, a.judge())
