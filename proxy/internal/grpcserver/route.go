@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"slices"
 	"strconv"
+	"time"
 
 	v2 "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 	"google.golang.org/protobuf/proto"
@@ -16,11 +17,16 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/config"
+	"skylark/internal/clock"
 	"skylark/internal/shared/backend"
 )
 
 // maxAddresses and maxHostBytes bound the endpoints of a request, which a route repeats for each queue.
 const maxAddresses, maxHostBytes = 64, 255
+
+// pythonRouteDelay lets the Python SDK attach its callback before the route arrives. Otherwise the callback runs on a thread
+// without an event loop, cannot open the telemetry stream, and the client fails to start.
+const pythonRouteDelay = 50 * time.Millisecond
 
 func (s *Server) queryRoute(c *call, req *v2.QueryRouteRequest) (proto.Message, error) {
 	n, err := s.resolve(c, req.Topic, nil)
@@ -33,6 +39,9 @@ func (s *Server) queryRoute(c *call, req *v2.QueryRouteRequest) (proto.Message, 
 	t, endpoints, err := s.route(c, req.Topic, n.topic, req.Endpoints)
 	if err != nil {
 		return nil, err
+	}
+	if c.language() == codec.LanguagePython {
+		clock.Sleep(clock.System, pythonRouteDelay, nil, c.ctx.Done())
 	}
 	resp, types := &v2.QueryRouteResponse{Status: statusOK}, acceptedTypes(t)
 	for _, q := range t.Brokers {
