@@ -82,3 +82,28 @@ func TestCompareTellsDamageFromDivergence(t *testing.T) {
 	p.body(zerocopy.Segment{Bytes: unreadable})
 	require.ErrorIs(t, p.write(), vfs.ErrFault)
 }
+
+// The slave still has an older file, so the comparison begins in the middle of its own log.
+func TestCompareKeepsARecordThatIsDamagedAtTheStartOfTheMastersLog(t *testing.T) {
+	s := newGroup(t, Live{}).master("/s")
+	defer s.stop(t)
+	second := store.PhyOffset(s.LogFileBytes())
+	for s.MaxPhyOffset() < second+2000 {
+		fill(t, s.MessageStore, 10, "a")
+	}
+	compare := func(change func(master []byte)) (cut bool) {
+		master, log := []byte(logBytes(s.MessageStore, second)), &uncutLog{FollowLog: s}
+		change(master)
+		f := newFollower(log, quietLog)
+		from, err := f.begin(0, &Range{second, s.MaxPhyOffset()})
+		require.NoError(t, err)
+		require.Equal(t, second, from)
+		err = f.take(master)
+		require.Equal(t, log.cut, err != nil)
+		return log.cut
+	}
+	require.False(t, compare(func(b []byte) { clear(b[:512]) }))
+	require.False(t, compare(func(b []byte) { b[89]++ }))
+	const storeTimestampEnd = 63
+	require.True(t, compare(func(b []byte) { b[storeTimestampEnd]++ }), "another message")
+}
