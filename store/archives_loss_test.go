@@ -102,6 +102,34 @@ func TestReadsStopAtWhatTheTierHasLost(t *testing.T) {
 	}
 }
 
+// The slave writes again what its log still has of the segment, one log file at a time.
+func TestReadsStopAtALostSegmentWhoseRestIsWrittenAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var settings lossSettings
+		disk := vfs.NewMem()
+		master := openArchived(t, disk, "/m", tiering, settings.apply, func(o *Options, _ *testBucket) {
+			o.Tier.SegmentBytes = 1 << 20
+		})
+		slave := openArchived(t, disk, "/s", tiering, settings.apply, func(o *Options, _ *testBucket) { o.DeleteFileBatchMax = 1 })
+		values := master.fill("T", "m", 200)
+		master.fill("Other", "o", 100)
+		slave.copyLog(master)
+		require.True(t, master.expire())
+		require.NoError(t, master.Close())
+		require.Len(t, master.segments("T"), 1)
+		slave.DeleteExpiredFiles()
+		for slave.MinPhyOffset() == 0 {
+			slave.wait(100 * time.Millisecond)
+		}
+		require.EqualValues(t, slave.LogFileBytes(), slave.MinPhyOffset())
+		require.NoError(t, disk.Remove(master.segments("T")[0]))
+		slave.expire()
+		require.Greater(t, len(slave.segments("T")), 1)
+		require.NoError(t, slave.Lead())
+		slave.requireStop(values)
+	})
+}
+
 func TestExpiryUnderAnEarlierRetentionIsNoLoss(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var settings lossSettings

@@ -213,7 +213,7 @@ func (a *Archive) secureQueue(cq queue.Queue, end int64, current bool) error {
 				return errUnlisted
 			}
 			a.local.Log.Warn("segment is missing or damaged, and is written again", "segment", sp.name())
-			if err != nil && sp.From < at && a.stopsAtLoss() {
+			if err != nil && sp.first < at && a.stopsAtLoss() {
 				a.outdated.Store(true) // the log no longer has its start, and the listing records that loss
 			} else if err != nil {
 				a.catalog.take(k, func(s *segment, _ bool) bool { return s == sp.segment })
