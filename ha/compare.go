@@ -119,27 +119,14 @@ func (f *follower) parses(start store.PhyOffset, size int) bool {
 	return err == nil
 }
 
-// isCommonBoundary reports whether a record begins at start in the master's log too: a file begins there, or the comparison
-// began at the start of the log, or has passed a whole record.
+// isCommonBoundary reports whether a record begins at start in the master's log too, and its head is compared: the
+// comparison began where either log or the master's first epoch begins, or has passed a whole record.
 func (f *follower) isCommonBoundary(start store.PhyOffset) bool {
-	if f.mismatch.end > 0 || f.from <= max(f.log.MinPhyOffset(), 1) {
+	if f.mismatch.end > 0 || f.from <= max(f.log.MinPhyOffset(), 1) || start == f.from && start == f.lowest {
 		return true
 	}
 	previous, err := f.log.RecordStart(start - 1)
-	return err == nil && (previous >= f.from || f.endsFile(previous))
-}
-
-// endsFile reports whether the blank that ends a file stands at p.
-func (f *follower) endsFile(p store.PhyOffset) bool {
-	seg, ok := f.log.ReadLog(p, codec.BlankRecordBytes)
-	if !ok {
-		return false
-	}
-	defer seg.Owner.Release()
-	var head recordHead
-	copy(head[:], seg.Bytes)
-	_, magic := codec.RecordSize(head[:])
-	return magic == codec.MagicBlank
+	return err == nil && previous >= f.from
 }
 
 // passMismatch takes the master's bytes in the place of the mismatched record.

@@ -2,6 +2,7 @@ package ha
 
 import (
 	"bytes"
+	"errors"
 	"net"
 	"slices"
 	"testing"
@@ -98,6 +99,54 @@ func TestCompareKeepsARecordThatIsDamagedAtTheStartOfTheMastersLog(t *testing.T)
 		from, err := f.begin(0, &Range{second, s.MaxPhyOffset()})
 		require.NoError(t, err)
 		require.Equal(t, second, from)
+		err = f.take(master)
+		require.Equal(t, log.cut, err != nil)
+		return log.cut
+	}
+	require.False(t, compare(func(b []byte) { clear(b[:512]) }))
+	require.False(t, compare(func(b []byte) { b[89]++ }))
+	const storeTimestampEnd = 63
+	require.True(t, compare(func(b []byte) { b[storeTimestampEnd]++ }), "another message")
+}
+
+// The comparison begins behind the record's head, which alone tells another message from a damaged copy.
+func TestCompareFindsAnotherMessageInALongRecordAtTheStartOfAFile(t *testing.T) {
+	s := newGroup(t, Live{}).master("/s")
+	defer s.stop(t)
+	second, body := store.PhyOffset(s.LogFileBytes()), bytes.Repeat([]byte("a"), 7000)
+	for s.MaxPhyOffset() <= second {
+		require.Equal(t, store.PutOK, s.Put(&codec.Message{Topic: "T", Body: body}).Status)
+	}
+	const storeTimestampEnd = 63
+	theirs := []byte(logBytes(s.MessageStore, 0))
+	theirs[second+storeTimestampEnd]++
+	copy(theirs[second:], bytes.Replace(theirs[second:], body, bytes.ToUpper(body), 1))
+	log := &uncutLog{FollowLog: s}
+	f := newFollower(log, quietLog)
+	f.window = 1000
+	for err := errAgain; errors.Is(err, errAgain) && !log.cut; {
+		from, beginErr := f.begin(0, &Range{0, s.MaxPhyOffset()})
+		require.NoError(t, beginErr)
+		err = f.take(theirs[from:])
+	}
+	require.True(t, log.cut, "the slave confirms a message that it does not have")
+}
+
+// A group that has switched to controllers has a log from before its first epoch, which a RocketMQ master does not send.
+func TestCompareKeepsARecordThatIsDamagedAtTheStartOfTheFirstEpoch(t *testing.T) {
+	s := newGroup(t, Live{}).master("/s")
+	defer s.stop(t)
+	fill(t, s.MessageStore, 10, "a")
+	first := s.MaxPhyOffset()
+	fill(t, s.MessageStore, 10, "b")
+	compare := func(change func(master []byte)) (cut bool) {
+		master, log := []byte(logBytes(s.MessageStore, first)), &uncutLog{FollowLog: s}
+		change(master)
+		f := newFollower(log, quietLog)
+		f.floor = first
+		from, err := f.begin(0, &Range{0, s.MaxPhyOffset()})
+		require.NoError(t, err)
+		require.Equal(t, first, from)
 		err = f.take(master)
 		require.Equal(t, log.cut, err != nil)
 		return log.cut
