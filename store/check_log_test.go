@@ -147,3 +147,44 @@ func TestCheckLogGoesOnInStepsThroughRepairs(t *testing.T) {
 		require.Equal(t, []PhyOffset{messages[16].PhyOffset, messages[32].PhyOffset, s.MaxPhyOffset()}, steps)
 	})
 }
+
+// spoilSecondOfThree flips a bit in the header of the second of three new records. It returns the log as it was before.
+func spoilSecondOfThree(t *testing.T, fs *vfs.MemFS, s *MessageStore, position int64) (intact string) {
+	var messages []*codec.Message
+	for i := range 3 {
+		messages = append(messages, testMessage(specimenQueues[0].Topic, specimenQueues[0].QueueID, fmt.Sprint(i)))
+		messages[i].Properties = []byte("TAGS\x01t\x02")
+		mustPut(t, s, messages[i])
+	}
+	awaitDispatch(t, s)
+	intact = logBytes(s)
+	require.NoError(t, fs.Corrupt(logFile(0), int64(messages[1].PhyOffset)+position, 1, func(b []byte) { b[0] ^= 4 }))
+	return intact
+}
+
+func TestRecordThatPassesForAHalfMessageNeedsNoOtherCopy(t *testing.T) {
+	run := func(t *testing.T, others string, restart bool) {
+		fs, q := vfs.NewMem(), new(quorum)
+		s := q.start(t, fs)
+		intact := spoilSecondOfThree(t, fs, s, record.SysFlagAt+3)
+		if others == "have the damage" {
+			q.logs = []string{logBytes(s), logBytes(s)}
+		}
+		if q.up.Store(others != "are away"); restart {
+			s = q.start(t, fs.CloneAll())
+		}
+		require.NotEmpty(t, slices.Collect(s.CheckLog(0)))
+		elapse(time.Minute)
+		require.True(t, intact == logBytes(s), "the record is not intact")
+		var consumer reader
+		consumer.readFor(s, specimenQueues[0], time.Second)
+		require.Equal(t, 3, consumer.count)
+	}
+	for _, others := range []string{"are away", "lack it", "have the damage"} {
+		for _, restart := range []bool{false, true} {
+			t.Run(fmt.Sprint("others ", others, "/", restart), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) { run(t, others, restart) })
+			})
+		}
+	}
+}

@@ -13,17 +13,22 @@ import (
 
 // This file finds the records that name the wrong place, by their neighbours and by the entries of other queues.
 
-var errMisplaced = errors.New("its topic, queue or queue offset is damaged")
+var (
+	errMisplaced = errors.New("its topic, queue or queue offset is damaged")
+	errUnqueued  = errors.New("its transaction flags are damaged")
+)
 
 // maxSuspects bounds the records that one audit looks up in all queues.
 const maxSuspects = 1 << 16
 
-// checkUnqueued condemns a record that has an entry although its flags keep it out of the queues, as they would on a new
-// replica. Only a quorum is sure of another copy. Elsewhere the entry is worth more, since it still serves the message.
+// checkUnqueued reports a record of a quorum that has an entry although its flags keep it out of the queues, as they would
+// on a new replica. One bit does that, so the record can be mended without another copy.
 func (a *Audit) checkUnqueued(d *record.Dispatch) {
 	if p := int64(d.PhyOffset); a.o.Live().StopAtLoss && !d.IsLoss() && a.hasEntry(p) {
 		a.markMisplaced(seenRecord{Lost: record.Lost{Range: base.Range{From: p, To: p + int64(d.Size)}},
 			storeTimestamp: a.storeTimestamp, displaced: true}, record.Place{})
+		found := a.damage[len(a.damage)-1]
+		found.cause, found.flags = errUnqueued, []byte{byte(d.SysFlag &^ codec.SysFlagTransactionPrepared)}
 	}
 }
 

@@ -36,6 +36,8 @@ type logDamage struct {
 	vouched, searched bool
 	// unreadable tells that the disk answered with an error, so the bytes may well be intact.
 	unreadable bool
+	// flags, unless nil, is the right last byte of the system flags of its only record, which is then not lost.
+	flags []byte
 }
 
 // add appends the range up to end.

@@ -69,6 +69,8 @@ func damageFindings(s *mapped.FileSet, d *logDamage) []Finding {
 		repair := "copy the bytes to " + DirName + "/ and mark the message as lost; later offsets stay"
 		if l.Blank {
 			repair = "write the end mark of the file anew; no message is lost"
+		} else if d.flags != nil {
+			repair = "correct the flags; no message is lost"
 		}
 		findings[i] = logFinding(s, DamagedLog, l.Range, detail, repair).at(l.Place)
 	}

@@ -86,12 +86,17 @@ func (w *logWriter) removeTail(tail base.Range, wholeFile bool) error {
 	return w.cut(w.FileStart(tail.From), tail.From-w.FileStart(tail.From))
 }
 
-// markLost keeps damaged bytes and writes tombstones over them.
+// markLost keeps damaged bytes and writes tombstones over them, unless it is enough to correct the flags.
 func (w *logWriter) markLost(d *logDamage) error {
 	if err := w.keep(d.Range, ".damaged"); err != nil {
 		return err
+	} else if d.flags == nil {
+		return w.writeTombstones(d)
 	}
-	return w.writeTombstones(d)
+	return mapped.EditFile(w.FS, w.Path(d.From), func(f vfs.File) error {
+		_, err := f.WriteAt(d.flags, d.From-w.FileStart(d.From)+record.SysFlagAt+3)
+		return err
+	})
 }
 
 func (w *logWriter) writeTombstones(d *logDamage) error {
