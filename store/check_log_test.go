@@ -188,3 +188,26 @@ func TestRecordThatPassesForAHalfMessageNeedsNoOtherCopy(t *testing.T) {
 		}
 	}
 }
+
+// No checksum tells the first replica's copy from the second's.
+func TestRepairPassesOverAReplicaThatHasCopiedTheDamage(t *testing.T) {
+	for _, position := range []int64{record.QueueIDAt + 3, record.QueueOffsetAt + 7} {
+		for _, restart := range []bool{false, true} {
+			synctest.Test(t, func(t *testing.T) {
+				fs, q := vfs.NewMem(), new(quorum)
+				s := q.start(t, fs)
+				intact := spoilSecondOfThree(t, fs, s, position)
+				q.logs = []string{logBytes(s), intact}
+				require.NotEmpty(t, slices.Collect(s.CheckLog(0)))
+				if restart {
+					s = q.start(t, fs.CloneAll())
+				}
+				q.up.Store(true)
+				var consumer reader
+				consumer.readFor(s, specimenQueues[0], time.Minute)
+				require.Equal(t, 3, consumer.count)
+				require.True(t, intact == logBytes(s), "the record is not intact")
+			})
+		}
+	}
+}

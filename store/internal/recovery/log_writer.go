@@ -1,10 +1,12 @@
 package recovery
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"path"
 	"slices"
+	"strings"
 	"syscall"
 
 	"skylark/internal/vfs"
@@ -64,6 +66,27 @@ func (w *logWriter) keep(r base.Range, suffix string) error {
 		return fmt.Errorf("keep %d bytes in %s: %w", r.Len(), dir, errors.Join(err, w.FS.Remove(name)))
 	}
 	return w.FS.SyncDir(dir)
+}
+
+// hasKept tells whether the record at p in another log was kept here as damaged. That log may have copied the damage, and no
+// checksum covers a record's place.
+func (w *logWriter) hasKept(log *commitlog.Reader, p int64) bool {
+	dir, prefix := path.Join(w.o.RootDir, DirName), mapped.OffsetFileName(p)
+	names, _ := w.FS.List(dir) // the operator may remove these files
+	rec, err := log.Record(p)
+	return err == nil && !rec.IsBlank() && slices.ContainsFunc(names, func(name string) bool {
+		if !strings.HasPrefix(name, prefix) || !strings.HasSuffix(name, ".damaged") {
+			return false
+		}
+		f, err := w.FS.Open(path.Join(dir, name))
+		if err != nil {
+			return false
+		}
+		defer f.Close()
+		kept := make([]byte, rec.TotalSize)
+		n, _ := f.ReadAt(kept, 0)
+		return bytes.Equal(kept[:n], log.Peek(p, int64(len(kept))))
+	})
 }
 
 // cut makes every byte behind pos of the file that starts at from zero. Nobody may have the file mapped.

@@ -93,12 +93,19 @@ func (r *Repairer) restoreRange(source ReplicaSource, w wantedRange) error {
 	} else if r.cl.Files.Find(in.From) == nil && in.Len() == r.cl.Files.FileSize {
 		return r.restoreFile(source, in)
 	}
+	var same *commitlog.Reader // a copy of what was found damaged here, which is taken only if there is no other
 	for skip := range maxFetchReplicas {
 		copied := r.replicaLog(source, skip, in.To)
 		copied.Peek(in.From, min(in.Len(), maxFetchBytes)) // so that a short range is judged and written from the same answer
-		if better := r.improves(copied, w); copied.Err != nil {
+		switch better := r.improves(copied, w); {
+		case same != nil && copied.Err != nil && (errors.Is(copied.Err, base.ErrNoCopy) || !r.stopsAtLoss()):
+			copied = same
+		case copied.Err != nil:
 			return copied.Err
-		} else if !better {
+		case !better:
+			continue
+		case newLogWriter(r.o).hasKept(copied, in.From):
+			same = copied
 			continue
 		}
 		for p := in.From; p < in.To; p += maxFetchBytes {
