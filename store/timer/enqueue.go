@@ -26,17 +26,16 @@ func (s *TimerMessageStore) enqueue(live *Live) (more bool, err error) {
 		s.setQueueOffset(lo)
 		from = lo
 	}
-	entries := s.o.Store.QueueEntries(codec.TimerTopic, 0, from, enqueueBatch)
+	limit := enqueueBatch
+	if s.standby != nil { // the master's progress says nothing about later messages
+		limit = min(limit, int(s.again.until-from))
+	}
+	entries := s.o.Store.QueueEntries(codec.TimerTopic, 0, from, max(limit, 1))
 	if len(entries) == 0 {
 		s.known, s.rolled = nil, nil
 		return false, nil
 	}
-	if s.standby != nil { // the master's progress says nothing about later messages
-		if entries = entries[:min(max(int(s.again.until-from), 0), len(entries))]; len(entries) == 0 {
-			return false, nil
-		}
-	}
-	if !s.windowOpen() {
+	if limit <= 0 || !s.windowOpen() {
 		return false, nil
 	}
 	s.begin()

@@ -16,7 +16,13 @@ import (
 // readCounter counts the records that a service reads.
 type readCounter struct {
 	Store
-	reads atomic.Int64
+	reads, listed atomic.Int64
+}
+
+func (c *readCounter) QueueEntries(topic string, id int32, from codec.QueueOffset, count int) []store.QueueEntry {
+	entries := c.Store.QueueEntries(topic, id, from, count)
+	c.listed.Add(int64(len(entries))) // the store checks the record of each
+	return entries
 }
 
 func (c *readCounter) PeekRecord(p codec.PhyOffset, buf []byte) ([]byte, bool) {
@@ -167,6 +173,24 @@ func TestTakeoverReadsNoRecords(t *testing.T) {
 		p.failOver()
 		require.Equal(t, reads, p.counter.reads.Load())
 		require.EqualValues(t, 1000, p.slave.Status().Waiting)
+		p.slave.stop()
+	})
+}
+
+// Each ack of a pop wakes the standby, long before the master's progress covers it.
+func TestStandbyListsNoEntriesThatItCannotTakeYet(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const count = 300
+		p := newPair(t, setup{file: 1 << 20})
+		for range count {
+			p.master.put("waits", time.Hour)
+			p.copyLog()
+		}
+		after(3 * time.Second)
+		p.copyLog()
+		require.Less(t, p.counter.listed.Load(), int64(4*count), "one for each of a message's two wake-ups, and one to take it")
+		p.failOver()
+		require.EqualValues(t, count, p.slave.Status().Waiting)
 		p.slave.stop()
 	})
 }
