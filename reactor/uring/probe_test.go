@@ -36,6 +36,24 @@ func TestProbeFailsClean(t *testing.T) {
 	require.LessOrEqual(t, descriptors(t), before)
 }
 
+// TestLoopWithoutARing: a kernel that has passed the probe may still refuse a loop its ring, for lack of descriptors or of
+// memory. That is an error, and leaves nothing open.
+func TestLoopWithoutARing(t *testing.T) {
+	var old unix.Rlimit
+	require.NoError(t, unix.Getrlimit(unix.RLIMIT_NOFILE, &old))
+	before := descriptors(t)
+	lowestFree, err := unix.Eventfd(0, unix.EFD_CLOEXEC)
+	require.NoError(t, err)
+	require.NoError(t, unix.Close(lowestFree))
+	few := old
+	few.Cur = uint64(lowestFree + 1) // The loop's eventfd takes the last descriptor.
+	require.NoError(t, unix.Setrlimit(unix.RLIMIT_NOFILE, &few))
+	_, err = startLoop(&Engine{})
+	require.NoError(t, unix.Setrlimit(unix.RLIMIT_NOFILE, &old))
+	require.ErrorContains(t, err, "io_uring_setup")
+	require.LessOrEqual(t, descriptors(t), before)
+}
+
 func descriptors(t *testing.T) int {
 	names, err := os.ReadDir("/proc/self/fd")
 	require.NoError(t, err)

@@ -78,11 +78,12 @@ type ring struct {
 }
 
 func (r *ring) open(readBufferBytes int) (err error) {
-	r.Ring = giouring.NewRing()
+	fresh := giouring.NewRing()
 	const flags = giouring.SetupSingleIssuer | giouring.SetupDeferTaskrun | giouring.SetupClamp
-	if err := r.QueueInit(ringEntries, flags); err != nil {
+	if err := fresh.QueueInit(ringEntries, flags); err != nil {
 		return fmt.Errorf("reactor: io_uring_setup: %w", err)
 	}
+	r.Ring = fresh // QueueExit panics on a ring that is not set up, so close must not see one.
 	if err := r.provide(readBufferBytes); err != nil {
 		r.close()
 		return err
