@@ -18,8 +18,8 @@ import (
 	"skylark/store/internal/recovery"
 )
 
-// badPage is the last page of the first log file.
-var badPage = base.Range{From: 12 << 10, To: 16 << 10}
+// badPage is the last page of the first log file. It is a page of this machine, because only a whole one can fault.
+var badPage = base.Range{From: 3 * int64(os.Getpagesize()), To: 4 * int64(os.Getpagesize())}
 
 // badDisk holds a stopped store. Like a bad sector, badPage faults in a mapping and gives EIO to a read until it is written.
 type badDisk struct {
@@ -45,9 +45,9 @@ func newBadDisk(t *testing.T) *badDisk {
 		return nil
 	})))
 	d.o.RootDir, d.o.CommitLogDir, d.o.FlushDiskType = dir, dir+"/commitlog", AsyncFlush
-	d.o.FlushIntervalConsumeQueue = time.Second
+	d.o.FlushIntervalConsumeQueue, d.o.MappedFileSizeCommitLog = time.Second, badPage.To
 	s := openStore(t, d.o)
-	for _, m := range newSpecimen(t, 400, nil).messages {
+	for _, m := range newSpecimen(t, 100*int(badPage.To>>12), nil).messages {
 		mustPut(t, s, m)
 		d.messages = append(d.messages, m)
 	}
