@@ -3,6 +3,7 @@ package store
 import (
 	"context"
 	"os"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -21,33 +22,51 @@ import (
 // badPage is the last page of the first log file. It is a page of this machine, because only a whole one can fault.
 var badPage = base.Range{From: 3 * int64(os.Getpagesize()), To: 4 * int64(os.Getpagesize())}
 
-// badDisk holds a stopped store. Like a bad sector, badPage faults in a mapping and gives EIO to a read until it is written.
+// badDisk holds a stopped store. Like bad sectors, its pages fault in a mapping and fail a read until they are written.
 type badDisk struct {
 	specimen
-	o    Options
-	file string
-	good []byte // the first log file
-	bad  atomic.Bool
+	o         Options
+	file      string
+	good      []byte     // the first log file
+	pages     base.Range // the end of that file
+	pageBytes int64
+	written   sync.Map // the offsets of the pages that are good again
+	bad       atomic.Bool
 }
 
-func newBadDisk(t *testing.T) *badDisk {
-	dir := t.TempDir()
-	d := &badDisk{file: dir + "/commitlog/" + mapped.OffsetFileName(0)}
-	d.o, _ = damageOptions(errorfs.Wrap(vfs.OS, errorfs.Func(func(op errorfs.Op) error {
-		touched := base.Range{From: op.Off, To: op.Off + op.N}
-		switch {
-		case op.Path != d.file || !d.bad.Load() || !touched.Overlaps(badPage):
-		case op.Kind == errorfs.OpWrite && touched.From <= badPage.From && touched.To >= badPage.To:
-			d.bad.Store(false)
-		case op.Kind == errorfs.OpRead || op.Kind == errorfs.OpWrite: // to write a part of a page, the kernel reads it
+func newBadDisk(t *testing.T) *badDisk { return newBadPages(t, badPage, badPage.Len()) }
+
+// inject fails a read of a bad page, and a write of a part of one, because the kernel must read the page for that.
+func (d *badDisk) inject(op errorfs.Op) error {
+	if op.Path != d.file || !d.bad.Load() || op.Kind != errorfs.OpRead && op.Kind != errorfs.OpWrite {
+		return nil
+	}
+	touched, left := base.Range{From: op.Off, To: op.Off + op.N}, false
+	for p := d.pages.From; p < d.pages.To; p += d.pageBytes {
+		switch _, good := d.written.Load(p); {
+		case good:
+		case !touched.Overlaps(base.Range{From: p, To: p + d.pageBytes}):
+			left = true
+		case op.Kind == errorfs.OpWrite && touched.From <= p && touched.To >= p+d.pageBytes:
+			d.written.Store(p, true)
+		default:
 			return syscall.EIO
 		}
-		return nil
-	})))
+	}
+	if !left {
+		d.bad.Store(false)
+	}
+	return nil
+}
+
+func newBadPages(t *testing.T, pages base.Range, pageBytes int64) *badDisk {
+	dir := t.TempDir()
+	d := &badDisk{file: dir + "/commitlog/" + mapped.OffsetFileName(0), pages: pages, pageBytes: pageBytes}
+	d.o, _ = damageOptions(errorfs.Wrap(vfs.OS, errorfs.Func(d.inject)))
 	d.o.RootDir, d.o.CommitLogDir, d.o.FlushDiskType = dir, dir+"/commitlog", AsyncFlush
-	d.o.FlushIntervalConsumeQueue, d.o.MappedFileSizeCommitLog = time.Second, badPage.To
+	d.o.FlushIntervalConsumeQueue, d.o.MappedFileSizeCommitLog = time.Second, pages.To
 	s := openStore(t, d.o)
-	for _, m := range newSpecimen(t, 100*int(badPage.To>>12), nil).messages {
+	for _, m := range newSpecimen(t, 400+int(pages.To-16<<10)/200, nil).messages {
 		mustPut(t, s, m)
 		d.messages = append(d.messages, m)
 	}
@@ -59,7 +78,7 @@ func newBadDisk(t *testing.T) *badDisk {
 	return d
 }
 
-// startAndFail starts the store, and then lets the page fail.
+// startAndFail starts the store, and then lets the pages fail.
 func (d *badDisk) startAndFail(t *testing.T, source RepairSource) *MessageStore {
 	s, err := Open(d.o)
 	require.NoError(t, err)
@@ -67,7 +86,7 @@ func (d *badDisk) startAndFail(t *testing.T, source RepairSource) *MessageStore 
 	s.SetRepairSource(source)
 	require.NoError(t, s.Start())
 	d.bad.Store(true)
-	require.NoError(t, os.Truncate(d.file, badPage.From)) // which raises SIGBUS
+	require.NoError(t, os.Truncate(d.file, d.pages.From)) // which raises SIGBUS
 	return s
 }
 
@@ -75,7 +94,7 @@ func (d *badDisk) startAndFail(t *testing.T, source RepairSource) *MessageStore 
 func (d *badDisk) requireWaits(t *testing.T, s *MessageStore) {
 	for range 2 {
 		for _, m := range d.messages {
-			if extent(m).Overlaps(badPage) {
+			if extent(m).Overlaps(d.pages) {
 				var res GetResult
 				s.Get(&GetRequest{Topic: m.Topic, QueueID: m.QueueID, Offset: m.QueueOffset, MaxMsgs: 32, AllowCold: true}, &res)
 				res.Messages.Release()
@@ -128,4 +147,20 @@ func TestRepairDiscardsOnlyAnUnreadablePage(t *testing.T) {
 		require.False(t, d.bad.Load(), "the page is written whole")
 		require.Positive(t, d.require(t, openStore(t, d.o), badPage, ""))
 	})
+}
+
+// TestRepairDiscardsLargeUnreadablePages: a kernel for arm64 may have pages of 16 or 64 KiB.
+func TestRepairDiscardsLargeUnreadablePages(t *testing.T) {
+	f := func(pages base.Range, pageBytes int64) {
+		synctest.Test(t, func(t *testing.T) {
+			d := newBadPages(t, pages, pageBytes)
+			d.bad.Store(true)
+			_, err := (&Offline{Options: d.o}).Repair(func(*Report) bool { return true })
+			require.NoError(t, err)
+			require.False(t, d.bad.Load(), "the pages are written whole")
+			require.Positive(t, d.require(t, openStore(t, d.o), pages, ""))
+		})
+	}
+	f(base.Range{From: 48 << 10, To: 64 << 10}, 16<<10)
+	f(base.Range{From: 64 << 10, To: 384 << 10}, 64<<10)
 }

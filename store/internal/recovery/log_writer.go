@@ -30,6 +30,18 @@ func newLogWriter(o *base.Settings) *logWriter {
 	return &logWriter{*commitlog.NewReader(o, record.CheckLengths).Files, o}
 }
 
+// maxPageBytes is the largest page of a supported kernel, and a multiple of all others.
+const maxPageBytes = 64 << 10
+
+// pieceBytes is how many of the n bytes at position pos of a file one write takes. It is at most limit, which must not be
+// below maxPageBytes. Only the last piece may end inside a page, because a part of an unreadable page cannot be written.
+func pieceBytes(pos, n, limit int64) int64 {
+	if n <= limit {
+		return n
+	}
+	return limit - (pos+limit)%maxPageBytes
+}
+
 // copyRange writes a range of a log to f, whose first byte stands for the offset origin.
 func copyRange(f vfs.File, origin int64, log *commitlog.Reader, r base.Range) (err error) {
 	defer log.Files.Close()
@@ -145,10 +157,12 @@ func (w *logWriter) writeTombstones(d *logDamage) error {
 func (w *logWriter) clearUnreadable(f vfs.File, d *logDamage) error {
 	start := w.FileStart(d.From)
 	pos := (d.From - start + vfs.PageSize - 1) / vfs.PageSize * vfs.PageSize
-	for ; d.unreadable && start+pos+vfs.PageSize <= d.To; pos += vfs.PageSize {
-		if _, err := f.WriteAt(mapped.ZeroBytes[:vfs.PageSize], pos); err != nil {
+	for end := (d.To - start) / vfs.PageSize * vfs.PageSize; d.unreadable && pos < end; {
+		n := pieceBytes(pos, end-pos, mapped.HugeZeroPiece)
+		if _, err := f.WriteAt(mapped.ZeroBytes[:n], pos); err != nil {
 			return err
 		}
+		pos += n
 	}
 	return nil
 }
