@@ -3,6 +3,7 @@ package store
 import (
 	"context"
 	"os"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"skylark/codec"
 	"skylark/internal/testkit/errorfs"
 	"skylark/internal/vfs"
 	"skylark/store/internal/base"
@@ -163,4 +165,29 @@ func TestRepairDiscardsLargeUnreadablePages(t *testing.T) {
 	}
 	f(base.Range{From: 48 << 10, To: 64 << 10}, 16<<10)
 	f(base.Range{From: 64 << 10, To: 384 << 10}, 64<<10)
+}
+
+// TestManyUnreadablePagesAreRestoredFromAReplica: a long range is written in pieces, and none may end inside a page.
+func TestManyUnreadablePagesAreRestoredFromAReplica(t *testing.T) {
+	f := func(end, pageBytes int64) {
+		synctest.Test(t, func(t *testing.T) {
+			d := newBadPages(t, base.Range{From: 64 << 10, To: end}, pageBytes)
+			s := d.startAndFail(t, func(_ context.Context, from PhyOffset, n int, accept func([]byte) bool) error {
+				if accept(d.good[from:][:n]) {
+					return nil
+				}
+				return ErrNotFound
+			})
+			m := d.messages[slices.IndexFunc(d.messages, func(m *codec.Message) bool { return extent(m).Overlaps(d.pages) })]
+			var res GetResult
+			s.Get(&GetRequest{Topic: m.Topic, QueueID: m.QueueID, Offset: m.QueueOffset, MaxMsgs: 1, AllowCold: true}, &res)
+			res.Messages.Release()
+			elapse(2 * recovery.MaxRestoreDelay)
+			require.False(t, d.bad.Load(), "the pages are written whole")
+			d.require(t, s, base.Range{}, "")
+		})
+	}
+	f(128<<10, 4<<10)
+	f(384<<10, 4<<10)
+	f(1280<<10, 64<<10)
 }

@@ -45,12 +45,13 @@ func pieceBytes(pos, n, limit int64) int64 {
 // copyRange writes a range of a log to f, whose first byte stands for the offset origin.
 func copyRange(f vfs.File, origin int64, log *commitlog.Reader, r base.Range) (err error) {
 	defer log.Files.Close()
-	log.Each(r, func(p int64, b []byte) bool {
-		if log.Err == nil {
+	for p := r.From; p < r.To && err == nil && log.Err == nil; {
+		n := pieceBytes(p-origin, r.To-p, commitlog.LogWindowBytes)
+		if b := log.Peek(p, n); log.Err == nil {
 			_, err = f.WriteAt(b, p-origin)
 		}
-		return err == nil
-	})
+		p += n
+	}
 	return errors.Join(err, log.Err)
 }
 

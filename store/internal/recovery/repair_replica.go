@@ -108,14 +108,14 @@ func (r *Repairer) restoreRange(source ReplicaSource, w wantedRange) error {
 			same = copied
 			continue
 		}
-		for p := in.From; p < in.To; p += maxFetchBytes {
+		for p := in.From; p < in.To; {
 			// Fetched before the lock is taken: the dispatch must not wait for the network.
-			part := base.Range{From: p, To: min(in.To, p+maxFetchBytes)}
+			part := base.Range{From: p, To: p + pieceBytes(p-copied.Files.FileStart(p), in.To-p, maxFetchBytes)}
 			copied.Peek(p, part.Len())
 			if err := r.queues.Change(generation, func() error { return newLogWriter(r.o).overwrite(part, copied) }); err != nil {
 				return err
 			}
-			generation++
+			p, generation = part.To, generation+1
 		}
 		return r.restored(in)
 	}
