@@ -3,6 +3,7 @@ package store
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -295,5 +296,36 @@ func TestDamagedListOfQueueEndsAwaitsEveryTombstone(t *testing.T) {
 		closeStore(t, q.start(t, sp.killed))
 		require.NoError(t, sp.killed.Corrupt("/store/queueEnds.lost", 3, 1, flipBit))
 		require.True(t, q.start(t, sp.killed).AwaitsQueueEnds())
+	})
+}
+
+// A master is offered each slave's copy twice, over its link and at its address, so five members make eight offers.
+func TestRepairConsidersEveryCopyOfALargeReplicaGroup(t *testing.T) {
+	const damagedOffers = 8
+	for _, lastIsIntact := range []bool{true, false} {
+		synctest.Test(t, func(t *testing.T) {
+			fs, q, r := vfs.NewMem(), new(quorum), reader{}
+			s := q.start(t, fs)
+			intact := spoilSecondOfThree(t, fs, s, record.QueueIDAt+3)
+			if q.logs = slices.Repeat([]string{logBytes(s)}, damagedOffers); lastIsIntact {
+				q.logs = append(q.logs, intact)
+			}
+			require.NotEmpty(t, slices.Collect(s.CheckLog(0)))
+			q.up.Store(true)
+			r.readFor(s, specimenQueues[0], time.Minute)
+			require.EqualValues(t, 3, r.at, "the consumer still waits")
+			require.True(t, q.logs[len(q.logs)-1] == logBytes(s), "the log lacks the best copy")
+		})
+	}
+	synctest.Test(t, func(t *testing.T) {
+		sp, r := newSpecimen(t, 320, nil), reader{}
+		log := sp.log(t)
+		damaged := []byte(log)
+		clear(damaged[17<<10 : 18<<10])
+		q := &quorum{logs: append(slices.Repeat([]string{string(damaged)}, damagedOffers), log)}
+		q.up.Store(true)
+		require.NoError(t, sp.stopped.Remove(logFile(16<<10)))
+		r.readFor(q.start(t, sp.stopped), specimenQueues[0], time.Minute)
+		require.Equal(t, 80, r.count, "a missing file")
 	})
 }

@@ -16,6 +16,8 @@ import (
 // maxAwaitedCopies bounds the attempts for which consumers wait, since every replica's copy of a file may be damaged.
 const maxAwaitedCopies = 8
 
+var errDamagedCopy = errors.New("store: a replica's copy of the file is damaged")
+
 // AwaitFiles notes the files that an inspection has missed.
 func (r *Repairer) AwaitFiles(in *Inspection) {
 	size, until := r.cl.Files.FileSize, clock.Steady(r.o.Clock)+ReplicaTimeout.Milliseconds()
@@ -45,8 +47,8 @@ func (r *Repairer) restoreFile(source ReplicaSource, in base.Range) error {
 	}
 	temporary := r.cl.Files.ReplacementPath(in.From)
 	defer func() { _ = r.o.FS.Remove(temporary) }() // unless it was renamed
-	err := base.ErrCorrupt
-	for skip := 0; skip < maxFetchReplicas && errors.Is(err, base.ErrCorrupt); skip++ {
+	err := errDamagedCopy
+	for skip := 0; errors.Is(err, errDamagedCopy); skip++ { // the source fails after its last copy
 		err = r.fetchFile(r.replicaLog(source, skip, in.To), in, temporary)
 	}
 	if err != nil {
@@ -64,7 +66,7 @@ func (r *Repairer) restoreFile(source ReplicaSource, in base.Range) error {
 	return r.restored(in)
 }
 
-// fetchFile writes a replica's file to name. It returns base.ErrCorrupt if that has anything but intact records.
+// fetchFile writes a replica's file to name. It returns errDamagedCopy if that has anything but intact records.
 func (r *Repairer) fetchFile(replica *commitlog.Reader, in base.Range, name string) (err error) {
 	if err := probe(replica, in); err != nil { // most attempts end here
 		return err
@@ -105,7 +107,7 @@ func (r *Repairer) checkFile(name string, in base.Range) error {
 	for p := in.From; p < in.To; {
 		rec, err := log.Record(p)
 		if err != nil {
-			return cmp.Or(log.Err, base.ErrCorrupt)
+			return cmp.Or(log.Err, errDamagedCopy)
 		}
 		p += int64(rec.TotalSize)
 	}

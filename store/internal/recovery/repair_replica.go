@@ -16,10 +16,9 @@ import (
 )
 
 const (
-	// fetchTimeout bounds one request to the replicas, maxFetchBytes its size, maxFetchReplicas the copies tried.
-	fetchTimeout     = 5 * time.Second
-	maxFetchBytes    = 1 << 20
-	maxFetchReplicas = 8
+	// fetchTimeout bounds one request to the replicas, and maxFetchBytes its size.
+	fetchTimeout  = 5 * time.Second
+	maxFetchBytes = 1 << 20
 )
 
 // ReplicaSource is store.RepairSource.
@@ -94,7 +93,8 @@ func (r *Repairer) restoreRange(source ReplicaSource, w wantedRange) error {
 		return r.restoreFile(source, in)
 	}
 	var same *commitlog.Reader // a copy of what was found damaged here, which is taken only if there is no other
-	for skip := range maxFetchReplicas {
+
+	for skip := 0; ; skip++ { // the source fails after its last copy
 		copied := r.replicaLog(source, skip, in.To)
 		copied.Peek(in.From, min(in.Len(), maxFetchBytes)) // so that a short range is judged and written from the same answer
 		switch better := r.improves(copied, w); {
@@ -119,7 +119,6 @@ func (r *Repairer) restoreRange(source ReplicaSource, w wantedRange) error {
 		}
 		return r.restored(in)
 	}
-	return base.ErrCorrupt
 }
 
 // restored ends the wait for a range that has its bytes again. Its entries come first, or consumers would skip blank ones.
