@@ -185,14 +185,14 @@ func (o *CatchUpOptions) look(ctx context.Context) (end int64, l look, err error
 func newCatchUpCommand() *cobra.Command {
 	var c command
 	var o CatchUpOptions
-	cmd := cmdline.Leaf("catchup", "Watch a slave get what its master has",
+	cmd := cmdline.Leaf("catchup", "Measure how fast a slave catches up with its master",
 		func(cmd *cobra.Command) error { return c.catchUp(cmd.Context(), o, cmd.OutOrStdout()) })
 	fs := cmd.Flags()
 	fs.StringVar(&o.Master, "master", "", "`ADDR` of the master, host:port")
 	fs.StringVar(&o.Slave, "slave", "", "`ADDR` of the slave, host:port; it need not run yet")
 	fs.IntVar(&o.MasterPID, "master-pid", 0, "`PID` of the master: report its CPU time")
 	fs.IntVar(&o.SlavePID, "slave-pid", 0, "`PID` of the slave: report its CPU time")
-	fs.DurationVar(&o.Wait, "wait", time.Minute, "without progress for so long it fails")
+	fs.DurationVar(&o.Wait, "wait", time.Minute, "fail after this time without progress")
 	c.security = clientflags.Add(fs)
 	cmdline.Output(cmd, &c.json)
 	cmdline.JSONSwitch(cmd, &c.json)

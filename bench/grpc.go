@@ -56,7 +56,7 @@ func newGRPCCommand() *cobra.Command {
 		cmdline.Leaf("send", "Send one message in each call, in a closed loop", o.run),
 		cmdline.Leaf("receive", "Receive 32 messages in each call and acknowledge each; ends if the topic runs dry", o.run),
 		cmdline.Leaf("idle", "Keep --conns producers with telemetry streams and heartbeats", o.run),
-		cmdline.Leaf("empty", "Serve the other three on --endpoint without storing anything: the lower bound", o.run))
+		cmdline.Leaf("empty", "Run a server on --endpoint that stores nothing, as a baseline", o.run))
 	fs := top.PersistentFlags()
 	fs.StringVar(&o.Addr, "endpoint", "", "`ADDR` of the gRPC service")
 	fs.StringVarP(&o.broker, "broker", "b", "", "`ADDR` of a broker on which to create the topic and the group if they are new")
@@ -68,7 +68,7 @@ func newGRPCCommand() *cobra.Command {
 	fs.Int64Var(&o.count, "count", 0, "stop after `N` messages")
 	fs.DurationVar(&o.duration, "duration", defaultDuration, "stop after this time")
 	fs.DurationVar(&o.Timeout, "timeout", 10*time.Second, "a response that takes longer is a failure")
-	fs.Func("cpu-pid", "`PIDS` of the servers, by comma: report their CPU time and memory", func(v string) error {
+	fs.Func("cpu-pid", "report the CPU time and memory of these comma-separated `PIDS`", func(v string) error {
 		for text := range strings.SplitSeq(v, ",") {
 			pid, err := strconv.Atoi(text)
 			if err != nil {

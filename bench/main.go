@@ -29,7 +29,7 @@ func Main(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 func newCommand() *cobra.Command {
 	return cmdline.Parent("bench", "Put load on any RocketMQ broker",
 		newLoadCommand(Produce, "Send in a closed loop, or in an open loop with --rate"),
-		newLoadCommand(Consume, "Pull what there is, or for --duration, or until --count"),
+		newLoadCommand(Consume, "Pull all stored messages, or stop at --duration or --count"),
 		newLoadCommand(EndToEnd, "Send at --rate to consumers that wait in long polls"),
 		newLoadCommand(Pop, "Take messages with POP and acknowledge each, until there are no more"),
 		newLoadCommand(Idle, "Keep --conns connections open that only send heartbeats"),
@@ -83,8 +83,8 @@ func (c *command) common(fs *pflag.FlagSet, o *Options) {
 		return err
 	})
 	fs.StringVarP(&o.Broker, "broker", "b", "", "`ADDR` of a broker, in place of name servers")
-	fs.StringVarP(&o.Topic, "topic", "t", o.Topic, "`TOPIC`; all but consume make it if it is unknown")
-	fs.IntVar(&o.Queues, "queues", o.Queues, "`N` queues at each broker, of a topic that is made")
+	fs.StringVarP(&o.Topic, "topic", "t", o.Topic, "`TOPIC` to use; every command except consume creates it if necessary")
+	fs.IntVar(&o.Queues, "queues", o.Queues, "create a new topic with `N` queues on each broker")
 	fs.Func("serialize", "`TYPE` of headers: json or rocketmq (default json)", func(v string) error {
 		switch strings.ToLower(v) {
 		case "json":
@@ -97,12 +97,12 @@ func (c *command) common(fs *pflag.FlagSet, o *Options) {
 		return nil
 	})
 	fs.DurationVar(&o.Timeout, "timeout", o.Timeout, "an answer that takes longer is a failure")
-	fs.IntVar(&o.Conns, "conns", o.Conns, "`N` connections that send, and that each consumer group has")
-	fs.DurationVar(&o.Duration, "duration", 0, "of the measured part (default of producers without --count: 10s)")
-	fs.DurationVar(&o.Warmup, "warmup", 0, "before the measured part")
-	fs.Int64Var(&o.Count, "count", 0, "`N` messages, then stop")
+	fs.IntVar(&o.Conns, "conns", o.Conns, "use `N` connections for sending, and as many for each consumer group")
+	fs.DurationVar(&o.Duration, "duration", 0, "how long to measure (default 10s for producers without --count)")
+	fs.DurationVar(&o.Warmup, "warmup", 0, "how long to run before measuring")
+	fs.Int64Var(&o.Count, "count", 0, "stop after `N` messages")
 	fs.DurationVar(&o.Drain, "drain", o.Drain, "how long to wait at the end for messages that do not come")
-	fs.Func("tags", "`LIST` by comma: taken in turn when sending, what consumers subscribe to", func(v string) error {
+	fs.Func("tags", "comma-separated `LIST` of tags to send in turn and to subscribe to", func(v string) error {
 		o.Tags = slices.DeleteFunc(strings.Split(v, ","), func(t string) bool { return strings.TrimSpace(t) == "" })
 		return nil
 	})
@@ -111,14 +111,14 @@ func (c *command) common(fs *pflag.FlagSet, o *Options) {
 	fs.StringVar(&o.Note, "note", "", "`TEXT` for the report: flush mode, disk, whatever the numbers depend on")
 	fs.IntVar(&o.CPUPid, "cpu-pid", 0, "`PID` of the broker: report its CPU time and memory")
 	fs.StringVar(&c.jsonFile, "json", "", "also write the report as JSON to `FILE`")
-	fs.BoolVar(&c.quiet, "quiet", false, "no line each second")
+	fs.BoolVar(&c.quiet, "quiet", false, "do not print progress every second")
 }
 
 func producerFlags(fs *pflag.FlagSet, o *Options) {
 	if o.Kind == Produce {
-		fs.IntVar(&o.Topics, "topics", o.Topics, "`N` topics to send to in turn: TOPIC_00000 and so on, made or changed")
+		fs.IntVar(&o.Topics, "topics", o.Topics, "set up `N` topics (TOPIC_00000 and so on), and send to them in turn")
 		fs.IntVar(&o.DelayLevel, "delay-level", 0, "`LEVEL` of each message's delay")
-		fs.DurationVar(&o.Delay, "delay", 0, "of each message, by a timer")
+		fs.DurationVar(&o.Delay, "delay", 0, "send timer messages with this delay")
 		fs.BoolVar(&o.Transaction, "transaction", false, "send half messages and commit each when it is acknowledged")
 	}
 	fs.Func("property", "`NAME=V1,V2,...`: a property of each message, its values in turn", func(v string) error {
@@ -144,8 +144,8 @@ func producerFlags(fs *pflag.FlagSet, o *Options) {
 }
 
 func consumerFlags(fs *pflag.FlagSet, o *Options) {
-	fs.IntVar(&o.PullBatch, "pull-batch", o.PullBatch, "most `N` messages of a pull")
-	fs.StringVar(&o.Group, "group", o.Group, "`NAME` of the consumer group, or what the names of several begin with")
+	fs.IntVar(&o.PullBatch, "pull-batch", o.PullBatch, "fetch at most `N` messages in one request")
+	fs.StringVar(&o.Group, "group", o.Group, "`NAME` of the consumer group, or the prefix if there are several")
 	if o.Kind == Pop {
 		fs.DurationVar(&o.Invisible, "invisible", o.Invisible, "how long a popped message waits for its ack")
 		fs.BoolVar(&o.BatchAck, "batch-ack", false, "acknowledge all messages of a pop in one request")
@@ -153,12 +153,12 @@ func consumerFlags(fs *pflag.FlagSet, o *Options) {
 	}
 	fs.StringVar(&o.SQL, "sql", "", "`EXPRESSION` in SQL92 to subscribe with, in place of tags")
 	fs.IntVar(&o.Groups, "groups", o.Groups, "`N` consumer groups, each of which gets every message")
-	fs.DurationVar(&o.Suspend, "suspend", o.Suspend, "how long the broker may hold a pull; 0: not at all")
+	fs.DurationVar(&o.Suspend, "suspend", o.Suspend, "how long the broker may hold a pull; 0 turns long polling off")
 	fs.BoolVar(&o.CheckCRC, "check-crc", false, "check the checksum of every body")
 	if o.Kind == Consume {
 		fs.StringVar((*string)(&o.From), "from", string(o.From), "`WHERE` to begin: first, last or group")
-		fs.BoolVar(&o.Loop, "loop", false, "at a queue's end begin again at its first message")
-		fs.IntVar(&o.Share, "share", 0, "`N` connections that all groups have together (default: --conns each)")
+		fs.BoolVar(&o.Loop, "loop", false, "start again from the first message at the end of a queue")
+		fs.IntVar(&o.Share, "share", 0, "share `N` connections among all groups (default --conns for each group)")
 	}
 }
 

@@ -64,7 +64,7 @@ func newCommand() *cobra.Command {
 	cmd := cmdline.Leaf("suite", "Run workloads against several brokers in turns, and print medians and ratios",
 		func(cmd *cobra.Command) error { return c.run(cmd, o) })
 	fs := cmd.Flags()
-	fs.Func("targets", "`LIST` of NAME=HOST:PORT[@PID[+PID OF A SLAVE...]] by comma: brokers that run", func(v string) error {
+	fs.Func("targets", "`LIST` of running brokers, as NAME=HOST:PORT[@PID[+SLAVE_PID...]],...", func(v string) error {
 		list, err := ParseTargets(v)
 		o.Targets = append(o.Targets, list...)
 		return err
@@ -74,7 +74,7 @@ func newCommand() *cobra.Command {
 		o.Targets = append(o.Targets, s)
 		return err
 	})
-	fs.Func("only", "`LIST` of workloads by comma, * and ? stand for any characters", func(v string) error {
+	fs.Func("only", "comma-separated `LIST` of workloads; * and ? are wildcards", func(v string) error {
 		o.Only = append(o.Only, strings.FieldsFunc(v, func(r rune) bool { return r == ',' || r == ' ' })...)
 		if len(o.Only) == 0 {
 			return errors.New("no name in it")
@@ -82,13 +82,13 @@ func newCommand() *cobra.Command {
 		return nil
 	})
 	fs.Float64Var(&o.Scale, "scale", 1, "`FACTOR` of all counts and durations")
-	fs.IntVar(&o.Rounds, "rounds", 3, "`N` times that each workload is measured on each broker")
+	fs.IntVar(&o.Rounds, "rounds", 3, "measure each workload `N` times on each broker")
 	fs.StringVar(&o.Micro, "micro", "", "`FILE` with the output of go test -bench, for the report")
 	fs.StringVar(&o.Profile, "cpuprofile", "", "`DIR` for a CPU profile NAME.prof of each broker of --start")
 	fs.StringVar(&o.Note, "note", "", "`TEXT` for the report: disk, what else the machine does")
 	fs.StringVar(&c.out, "out", "", "`DIR` for suite.md and suite.json")
-	fs.BoolVar(&c.quiet, "quiet", false, "no line for each measurement")
-	fs.BoolVar(&c.list, "list", false, "print the workloads and end")
+	fs.BoolVar(&c.quiet, "quiet", false, "do not print each measurement")
+	fs.BoolVar(&c.list, "list", false, "print the workloads and exit")
 	c.security = clientflags.Add(fs)
 	cmdline.Output(cmd, &c.json)
 	cmdline.JSONSwitch(cmd, &c.json)

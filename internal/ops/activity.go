@@ -21,8 +21,8 @@ func (s *Session) activity(ctx context.Context, b Broker, h *insight.ActivityHea
 
 // HistoryArgs select a topic, a group, or else the brokers.
 type HistoryArgs struct {
-	Topic string `json:"topic" help:"the figures of this topic"`
-	Group string `json:"group" help:"the figures of this group"`
+	Topic string `json:"topic" help:"show the figures of this topic"`
+	Group string `json:"group" help:"show the figures of this consumer group"`
 }
 
 // Point is the figures of one minute.

@@ -15,8 +15,8 @@ import (
 // JoinArgs name a new replica group.
 type JoinArgs struct {
 	BrokerArgs
-	Topics      []string `json:"topics" help:"only these; * stands for any text (default all)"`
-	SkipOrdered bool     `json:"skipOrdered" help:"leave out the topics whose order depends on their queues"`
+	Topics      []string `json:"topics" help:"only these topics; * is a wildcard (default all)"`
+	SkipOrdered bool     `json:"skipOrdered" help:"leave out the topics whose message order depends on their number of queues"`
 	Grace       string   `json:"grace" default:"55s" help:"time for consumers to find the new queues before producers do"`
 }
 

@@ -16,9 +16,9 @@ import (
 // RetireArgs name a replica group that is to be switched off.
 type RetireArgs struct {
 	BrokerArgs
-	Undo    bool     `json:"undo" help:"take sends again; messages that were passed on stay where they are"`
+	Undo    bool     `json:"undo" help:"accept sends again; messages that were moved to other brokers stay there"`
 	Abandon []string `json:"abandon" help:"groups, topics and offline clients (GROUP/CLIENT) to give up; * is a wildcard"`
-	Force   bool     `json:"force" help:"refuse sends after the grace time, even if some still come"`
+	Force   bool     `json:"force" help:"refuse sends after the grace time, even if producers are still sending"`
 	Grace   string   `json:"grace" default:"33s" help:"time for producers to refresh their routes"`
 	Wait    string   `json:"wait" default:"1h" help:"how long to wait for each step"`
 }

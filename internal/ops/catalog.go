@@ -76,10 +76,10 @@ func Catalog() []Operation {
 		operation("message send", (*Session).SendMessage, "Send a test message", "orders hello --tag paid --create"),
 
 		operation("dlq list", (*Session).ListDeadLetters, "List a group's dead letters", "billing"),
-		operation("dlq resend", (*Session).ResendDeadLetters, "Give dead letters back to their group", "billing"),
+		operation("dlq resend", (*Session).ResendDeadLetters, "Redeliver dead letters to their group", "billing"),
 		operation("timer list", (*Session).ListTimers, "List the delayed messages that are due next", "--topic orders"),
 		operation("transaction list", (*Session).ListTransactions, "List undecided transactions", "--topic orders"),
-		operation("transaction resume", (*Session).ResumeTransaction, "Check a given-up transaction again", "$ID"),
+		operation("transaction resume", (*Session).ResumeTransaction, "Check an abandoned transaction again", "$ID"),
 
 		operation("client list", (*Session).ListClients, "List producers and consumers", "--search 10.0.0.7"),
 		operation("client get", (*Session).GetClient, "Show a client's state and threads", "billing 10.0.0.7@4711 --threads"),
@@ -99,8 +99,8 @@ func Catalog() []Operation {
 		operation("mirror status", (*Session).GetMirror, "Show a mirror's lag, and whether its source is still needed", "move"),
 		operation("mirror create", (*Session).CreateMirror, "Copy topics, groups and offsets from another cluster",
 			"move --from old:9876 --topics 'orders*'"),
-		operation("mirror pause", (*Session).PauseMirror, "Stop copying for now", "move"),
-		operation("mirror resume", (*Session).ResumeMirror, "Go on copying, or change the rate or login", "move --rate 5000"),
+		operation("mirror pause", (*Session).PauseMirror, "Pause copying", "move"),
+		operation("mirror resume", (*Session).ResumeMirror, "Resume copying, or change the rate or login", "move --rate 5000"),
 		operation("mirror promote", (*Session).PromoteMirror, "Close topics at the source, and open them here", "move"),
 		operation("mirror delete", (*Session).DeleteMirror, "End a mirror, and keep its topics", "move"),
 

@@ -115,7 +115,7 @@ func (m *Message) resentAs(c *Message) bool {
 // ResendArgs select the dead letters to deliver again.
 type ResendArgs struct {
 	GroupArgs
-	IDs     []string `json:"ids" help:"only these messages (default all that no bulk resend has covered)"`
+	IDs     []string `json:"ids" help:"resend only these messages (default all that no earlier bulk resend has sent)"`
 	ToTopic bool     `json:"toTopic" help:"publish them to their topic, where every group gets them again"`
 }
 

@@ -35,12 +35,12 @@ func (o *Handover) drain(ctx context.Context, addr string) error {
 	case err != nil:
 		return err
 	case len(alone) > 0 && !o.Force:
-		return errorf("%w: %s. Make them on another one, or say --force", ErrOnlyHere, someOf(alone))
+		return errorf("%w: %s. Create them on another broker, or pass --force", ErrOnlyHere, someOf(alone))
 	}
 	if err := o.writePerm(ctx, codec.ReqWipeWritePermOfBroker); err != nil {
 		return err
 	}
-	o.Say("producers are led to other broker names; they notice within 30 s")
+	o.Say("producers will move to other brokers within 30 s")
 	began := time.Now()
 	last, since := int64(-1), began
 	for {
@@ -54,18 +54,18 @@ func (o *Handover) drain(ctx context.Context, addr string) error {
 		quiet := time.Since(since) >= quietTime
 		switch waited := time.Since(began); {
 		case waited >= routeTime && quiet && behind == noSlave:
-			o.Say("nothing comes any more, but NO SLAVE IS CONNECTED: only the broker at %s is sure to have all its messages, and "+
-				"they cannot be read while it is stopped. --undo brings producers back.", addr)
+			o.Say("no more messages arrive, but NO SLAVE IS CONNECTED. The broker at %s may have the only copy of its "+
+				"messages, so consumers cannot read them while it is stopped. To bring producers back, pass --undo.", addr)
 			return nil
 		case waited >= routeTime && quiet && behind == 0:
-			o.Say("nothing comes any more and the slaves have everything: stop the broker at %s now. When it starts again, "+
-				"producers come back; --undo brings them back without.", addr)
+			o.Say("no more messages arrive, and the slaves have caught up: stop the broker at %s now. Producers return "+
+				"when it starts again. To bring them back without a restart, pass --undo.", addr)
 			return nil
 		case waited >= routeTime+drainTime && behind > 0:
-			return errorf("admin: a slave of %s still lacks %d bytes; --undo takes the drain back", addr, behind)
+			return errorf("admin: a slave of %s still lacks %d bytes; pass --undo to cancel the drain", addr, behind)
 		case waited >= routeTime+drainTime:
-			return errorf("admin: %s still gets messages (delayed ones and retries are its own); "+
-				"--undo takes the drain back", addr)
+			return errorf("admin: %s still gets messages, which may be its own delayed messages and retries; "+
+				"pass --undo to cancel the drain", addr)
 		}
 		if !Wait(ctx, lookInterval) {
 			return ctx.Err()

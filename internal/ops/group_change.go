@@ -17,14 +17,14 @@ import (
 type GroupSpec struct {
 	Name           string   `json:"group" yaml:"name" arg:"GROUP" table:"-"`
 	Brokers        []string `json:"brokers,omitempty" yaml:"brokers,omitempty,flow" help:"broker names (default all)"`
-	Enabled        *bool    `json:"enabled,omitempty" yaml:"enabled,omitempty" help:"the group may consume"`
+	Enabled        *bool    `json:"enabled,omitempty" yaml:"enabled,omitempty" help:"allow the group to consume"`
 	Ordered        *bool    `json:"ordered,omitempty" yaml:"ordered,omitempty" help:"gRPC consumers get each queue in order"`
-	Broadcast      *bool    `json:"broadcast,omitempty" yaml:"broadcast,omitempty" help:"the group may broadcast"`
-	MaxRetries     *int32   `json:"maxRetries,omitempty" yaml:"maxRetries,omitempty" help:"retries before a message is dead (16 at first)"`
-	RetryQueues    *int32   `json:"retryQueues,omitempty" yaml:"retryQueues,omitempty" help:"queues of the retry topic"`
-	RetryPolicy    string   `json:"retryPolicy,omitempty" yaml:"retryPolicy,omitempty" help:"JSON, as for mqadmin updateSubGroup -p"`
-	TimeoutMinutes *int32   `json:"timeoutMinutes,omitempty" yaml:"timeoutMinutes,omitempty" help:"time to consume a message"`
-	FromMin        *bool    `json:"fromMin,omitempty" yaml:"fromMin,omitempty" help:"Java's consumeFromMinEnable"`
+	Broadcast      *bool    `json:"broadcast,omitempty" yaml:"broadcast,omitempty" help:"allow the group to use broadcasting"`
+	MaxRetries     *int32   `json:"maxRetries,omitempty" yaml:"maxRetries,omitempty" help:"retries before a message becomes a dead letter (16 for a new group)"`
+	RetryQueues    *int32   `json:"retryQueues,omitempty" yaml:"retryQueues,omitempty" help:"number of queues in the retry topic"`
+	RetryPolicy    string   `json:"retryPolicy,omitempty" yaml:"retryPolicy,omitempty" help:"retry delays in JSON, as for mqadmin updateSubGroup -p"`
+	TimeoutMinutes *int32   `json:"timeoutMinutes,omitempty" yaml:"timeoutMinutes,omitempty" help:"RocketMQ's consumeTimeoutMinute, which Skylark only stores"`
+	FromMin        *bool    `json:"fromMin,omitempty" yaml:"fromMin,omitempty" help:"RocketMQ's consumeFromMinEnable, which Skylark only stores"`
 	Notify         *bool    `json:"notify,omitempty" yaml:"notify,omitempty" help:"tell the members when one joins or leaves"`
 	BrokerID       *int64   `json:"brokerId,omitempty" yaml:"brokerId,omitempty" help:"the replica to read from"`
 	SlowBrokerID   *int64   `json:"slowBrokerId,omitempty" yaml:"slowBrokerId,omitempty" help:"the replica to read old messages from"`

@@ -77,7 +77,7 @@ func (s *Session) groupLists(ctx context.Context) ([]Answer[groupList], error) {
 type GroupListArgs struct {
 	NameListArgs
 	DeadLetters bool   `json:"deadLetters" help:"only groups that have a dead-letter topic"`
-	Sort        string `json:"sort" default:"lag" help:"name, or with the largest first: lag, age, out, members or dead"`
+	Sort        string `json:"sort" default:"lag" help:"sort by name, or in descending order by lag, age, out, members or dead"`
 	Reverse     bool   `json:"reverse" help:"reverse the order"`
 }
 

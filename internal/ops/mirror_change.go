@@ -42,14 +42,14 @@ func (l *SourceLogin) orNil() *insight.MirrorLogin {
 // CreateMirrorArgs describe a new mirror.
 type CreateMirrorArgs struct {
 	MirrorArgs
-	From           string            `json:"from" help:"the source's name servers, as the brokers here reach them"`
-	Topics         []string          `json:"topics" help:"names, in which * stands for any text (default all)"`
-	Map            map[string]string `json:"map" help:"SOURCE=TARGET for broker names that differ; SOURCE= leaves one out"`
+	From           string            `json:"from" help:"addresses at which this cluster's brokers reach the source's name servers"`
+	Topics         []string          `json:"topics" help:"topics to copy; * is a wildcard (default all)"`
+	Map            map[string]string `json:"map" help:"map broker names as SOURCE=TARGET; SOURCE= leaves that broker out"`
 	Rate           int64             `json:"rate" help:"messages a second from each source broker (default no limit)"`
-	Groups         []string          `json:"groups" help:"for a source that allows only a consumer's requests: the groups that follow"`
+	Groups         []string          `json:"groups" help:"consumer groups whose offsets are copied, if the source allows only consumer requests"`
 	PullGroup      string            `json:"pullGroup" help:"the group that the mirror pulls as (default TOOLS_CONSUMER)"`
-	PopHold        string            `json:"popHold" default:"15m" help:"delay of offsets if the source hides open pops; 0s if nobody pops"`
-	AcceptDiverged bool              `json:"acceptDiverged" help:"go on behind other messages here that the source's groups have passed"`
+	PopHold        string            `json:"popHold" default:"15m" help:"delay for copying offsets if the source hides unacknowledged POP messages; 0s if no consumer uses POP or gRPC"`
+	AcceptDiverged bool              `json:"acceptDiverged" help:"copy into a topic that has different messages here, if the source's consumer groups are past those offsets"`
 	RouteToSource  bool              `json:"routeToSource" help:"send the clients of this cluster to the source until the promotion"`
 	CopyUsers      bool              `json:"copyUsers" help:"also create the source's users and policies here, once"`
 	SourceLogin

@@ -23,11 +23,11 @@ const (
 // PromoteArgs name the topics that are to take sends here.
 type PromoteArgs struct {
 	MirrorArgs
-	Topics  []string `json:"topics" help:"only these; * stands for any text (default all)"`
-	Brokers []string `json:"brokers" help:"only on these brokers here (default all)"`
-	Force   bool     `json:"force" help:"the source is dead: open the topics with what was copied"`
+	Topics  []string `json:"topics" help:"only these topics; * is a wildcard (default all)"`
+	Brokers []string `json:"brokers" help:"only on these brokers of this cluster (default all)"`
+	Force   bool     `json:"force" help:"open the topics with the messages copied so far; use this if the source is down"`
 	AckWait string   `json:"ackWait" default:"30s" help:"with --route-to-source: the longest time that a FIFO handler takes"`
-	Wait    string   `json:"wait" default:"5m" help:"how long to wait for each step; the brokers go on by themselves"`
+	Wait    string   `json:"wait" default:"5m" help:"how long to wait for each step; the brokers continue even if the wait ends"`
 }
 
 // promotion is one run of PromoteMirror.

@@ -11,7 +11,7 @@ import (
 type ListArgs struct {
 	Search string `json:"search" short:"s" help:"only entries that contain this text"`
 	Offset int    `json:"offset" help:"entries to skip"`
-	Limit  int    `json:"limit" help:"most entries to show; 0 for all"`
+	Limit  int    `json:"limit" help:"maximum number of entries to show; 0 for all"`
 }
 
 // Page is a part of a list.

@@ -14,7 +14,7 @@ import (
 // PendingArgs select timers or transactions.
 type PendingArgs struct {
 	Topic string `json:"topic" short:"t" help:"only this topic"`
-	Limit int    `json:"limit" default:"100" help:"most entries to show"`
+	Limit int    `json:"limit" default:"100" help:"maximum number of entries to show"`
 }
 
 // Held names a message that has not reached its topic.

@@ -27,11 +27,11 @@ const (
 
 // Paging is the time range, the order and the page of a list of messages.
 type Paging struct {
-	From   string `json:"from" help:"list forward from this time or age; without it the newest come first"`
+	From   string `json:"from" help:"list the oldest first, starting at this time or age (default the newest first)"`
 	To     string `json:"to" help:"only messages up to this time or age"`
-	Limit  *int   `json:"limit" help:"most messages to show; 0 for all (default 20, and all in an export)"`
-	Cursor string `json:"cursor" help:"go on where an earlier call with the same arguments ended; - for standard input"`
-	Export bool   `json:"export" help:"whole messages, the oldest first, as JSON Lines for 'message import'"`
+	Limit  *int   `json:"limit" help:"maximum number of messages to show; 0 for all (default 20, or all with --export)"`
+	Cursor string `json:"cursor" help:"continue where an earlier call with the same arguments ended; - reads the cursor from standard input"`
+	Export bool   `json:"export" help:"write whole messages, the oldest first, as JSON Lines for 'message import'"`
 }
 
 // Pages gives access to the Paging in an operation's arguments.

@@ -152,9 +152,9 @@ func anyMarked(list []ExplainedSetting, mark string) bool {
 // ListSettingsArgs select settings. The search covers keys and meanings.
 type ListSettingsArgs struct {
 	ListArgs
-	All     bool `json:"all" help:"also the keys without effect"`
+	All     bool `json:"all" help:"also list the keys that have no effect"`
 	Changed bool `json:"changed" help:"only keys that some broker has changed from the default"`
-	Differs bool `json:"differs" help:"only keys in which the brokers differ"`
+	Differs bool `json:"differs" help:"only keys whose values differ between brokers"`
 }
 
 // ListSettings lists the settings of the selected brokers, the marked ones first. A key without effect is left out, unless

@@ -15,7 +15,7 @@ type TailArgs struct {
 	TopicArgs
 	Content
 	Cursor string `json:"cursor" help:"where an earlier call ended (default the end of the topic)"`
-	Limit  int    `json:"limit" default:"200" help:"most messages of one poll"`
+	Limit  int    `json:"limit" default:"200" help:"maximum number of messages in one poll"`
 	Sample bool   `json:"sample" help:"skip messages rather than fall behind"`
 }
 

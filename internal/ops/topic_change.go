@@ -25,8 +25,8 @@ const (
 type TopicSpec struct {
 	Name        string            `json:"topic" yaml:"name" arg:"TOPIC" table:"-"`
 	Brokers     []string          `json:"brokers,omitempty" yaml:"brokers,omitempty,flow" help:"broker names (default all)"`
-	Queues      *int32            `json:"queues,omitempty" yaml:"queues,omitempty" short:"q" help:"queues on each broker (8 at first)"`
-	WriteQueues *int32            `json:"writeQueues,omitempty" yaml:"writeQueues,omitempty" help:"those that take messages (default all)"`
+	Queues      *int32            `json:"queues,omitempty" yaml:"queues,omitempty" short:"q" help:"number of queues on each broker (8 for a new topic)"`
+	WriteQueues *int32            `json:"writeQueues,omitempty" yaml:"writeQueues,omitempty" help:"number of queues that accept messages (default all)"`
 	Perm        string            `json:"perm,omitempty" yaml:"perm,omitempty" help:"RW, R, W or none"`
 	Type        string            `json:"type,omitempty" yaml:"type,omitempty" help:"message type, such as NORMAL, FIFO, DELAY or TRANSACTION"`
 	Order       *bool             `json:"order,omitempty" yaml:"order,omitempty" help:"the order flag of 4.x clients"`
@@ -40,7 +40,7 @@ type TopicSpec struct {
 type TopicUpdate struct {
 	TopicSpec
 	NoDrain bool     `json:"noDrain,omitempty" help:"remove queues at once, which hides their unread messages"`
-	Abandon []string `json:"abandon,omitempty" help:"groups, or offline clients as GROUP/CLIENT, that the drain leaves out"`
+	Abandon []string `json:"abandon,omitempty" help:"do not wait for these consumer groups, or offline clients given as GROUP/CLIENT"`
 }
 
 var permTexts = [...]string{0: "none", codec.PermWrite: "W", codec.PermRead: "R", readWrite: "RW"}

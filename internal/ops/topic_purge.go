@@ -23,7 +23,7 @@ const (
 // PurgeArgs select the messages to drop.
 type PurgeArgs struct {
 	Topic  string `json:"topic" arg:"TOPIC"`
-	Before string `json:"before" help:"only those stored before a time, or older than an age like 2h (default all)"`
+	Before string `json:"before" help:"drop only messages stored before this time, or older than an age such as 2h (default all)"`
 }
 
 // Loss counts the messages that a plan drops.

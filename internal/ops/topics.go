@@ -16,7 +16,7 @@ import (
 // NameListArgs select topics or groups.
 type NameListArgs struct {
 	ListArgs
-	System bool `json:"system" help:"include the brokers' own, retry and dead-letter names"`
+	System bool `json:"system" help:"include system, retry and dead-letter entries"`
 }
 
 // TopicArgs name a topic.
@@ -55,7 +55,7 @@ func isUserTopic(b Broker, name string) bool {
 // TopicListArgs select and sort topics.
 type TopicListArgs struct {
 	NameListArgs
-	Sort    string `json:"sort" default:"name" help:"name, or with the largest first: in, out, lag, size or queues"`
+	Sort    string `json:"sort" default:"name" help:"sort by name, or in descending order by in, out, lag, size or queues"`
 	Reverse bool   `json:"reverse" help:"reverse the order"`
 }
 

@@ -49,7 +49,7 @@ type Track struct {
 // TrackArgs name a message and the place of its trace.
 type TrackArgs struct {
 	IDArgs
-	TraceTopic string `json:"traceTopic" help:"the clients' own trace topic, which is read besides RMQ_SYS_TRACE_TOPIC"`
+	TraceTopic string `json:"traceTopic" help:"a custom trace topic to read in addition to RMQ_SYS_TRACE_TOPIC"`
 }
 
 // TrackMessage answers "where is my message?".

@@ -110,7 +110,7 @@ func (r *runner) newCommand(verb string, op ops.Operation) *cobra.Command {
 		if p.Arg != "" {
 			cmd.Use, positional = cmd.Use+" "+p.Arg, append(positional, p)
 			name := strings.ToLower(p.Arg) // people who know mqadmin or kubectl expect flags
-			cmd.Flags().VarP(p, name, argumentShorthands[name], "instead of the argument "+p.Arg)
+			cmd.Flags().VarP(p, name, argumentShorthands[name], "an alternative to the argument "+p.Arg)
 		} else if f := cmd.Flags().VarPF(p, words(p.Name, '-'), p.Short, p.Help); p.Type() == "bool" {
 			f.NoOptDefVal = "true"
 		}

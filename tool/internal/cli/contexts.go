@@ -64,7 +64,7 @@ func (r *runner) newContexts() *cobra.Command {
 	top := cmdline.Parent("context", "Named clusters with their credentials", set,
 		verb("list", "List the contexts", "", 0, func(string) error { return nil }),
 		verb("use NAME", "Make a context the current one", " prod", 1, all.Use),
-		verb("unset", "Have no current context", "", 0, all.Use),
+		verb("unset", "Stop using the current context", "", 0, all.Use),
 		verb("delete NAME", "Delete a context", " prod", 1, all.Delete))
 	refuseFlags(top, "context", "broker", "timeout")
 	return posix(top)

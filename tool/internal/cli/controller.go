@@ -33,8 +33,8 @@ func (r *runner) newController() *cobra.Command {
 	}
 	top := cmdline.Parent("controller", "List and change the controllers",
 		cmdline.Leaf("list", "List the members", run),
-		cmdline.Leaf("add", "Take in the empty controller --id at --addr; it votes once it has caught up", run),
-		cmdline.Leaf("remove", "Take the controller --id out of the group", run),
+		cmdline.Leaf("add", "Add the empty controller --id at --addr; it votes once it has caught up", run),
+		cmdline.Leaf("remove", "Remove the controller --id from the controller group", run),
 		cmdline.Leaf("replace", "Remove the controller --id and add an empty one in its place", run))
 	f := top.PersistentFlags()
 	f.StringVarP(&c.controllers, "controller", "a", "", "`ADDRS` of one or more members, host:port separated by ;")

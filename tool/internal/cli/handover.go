@@ -19,17 +19,17 @@ func (r *runner) newHandover() *cobra.Command {
 		return withExitCode(r.handOver(cmd.Context(), &o, controller))
 	})
 	cmd.Long = "Move the master role to another replica. No message is lost and sends are forwarded.\n\n" +
-		"That needs controllers. Without them, --drain leads producers away, so that the master can be stopped."
+		"That needs controllers. Without them, --drain moves producers to other brokers, so that you can stop the master."
 	cmd.Example = "  skylark admin handover --broker broker-a -n 10.0.0.7:9876"
 	f := cmd.Flags()
 	f.StringVarP(&o.Broker, "broker", "b", "", "broker `NAME`")
 	f.StringVarP(&r.namesrv, "namesrv", "n", "", "name server `ADDRS` (default $NAMESRV_ADDR, or "+DefaultNameServer+")")
 	f.StringVar(&controller, "controller", "", "controller `ADDRS`, instead of name servers")
-	f.Int64Var(&o.To, "to", -1, "broker `ID`, as the controllers count, of the new master; -1 is any that has everything")
+	f.Int64Var(&o.To, "to", -1, "`ID` that the controllers gave the new master; -1 picks any replica that has caught up")
 	f.DurationVar(&o.Wait, "wait", 30*time.Second, "how long the replica may take to catch up")
-	f.BoolVar(&o.Drain, "drain", false, "lead producers to other broker names and wait until the master can be stopped")
-	f.BoolVar(&o.Force, "force", false, "drain also if some topics are on no other broker name")
-	f.BoolVar(&o.Undo, "undo", false, "take --drain back")
+	f.BoolVar(&o.Drain, "drain", false, "move producers to other brokers, and wait until the master can be stopped")
+	f.BoolVar(&o.Force, "force", false, "drain even if no other broker accepts messages for some topics")
+	f.BoolVar(&o.Undo, "undo", false, "cancel a drain, so that producers return")
 	refuseFlags(cmd, "cluster", "timeout")
 	return cmd
 }

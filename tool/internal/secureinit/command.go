@@ -37,7 +37,7 @@ func Command() *cobra.Command {
 	fs.StringVar(&o.Admin, "admin", "admin", "`NAME` of the first administrator")
 	fs.IntVar(&o.Days, "days", 3650, "the certificates last `N` days")
 	fs.StringVar(&o.Group, "group", DefaultGroup(), "`GROUP` of the servers' user, which may read their files")
-	fs.Func("hosts", "`LIST` by comma of the servers' names and addresses; loopback is always included", func(v string) error {
+	fs.Func("hosts", "comma-separated `LIST` of server names and addresses; loopback is included", func(v string) error {
 		o.Hosts = append(o.Hosts, strings.Fields(strings.ReplaceAll(v, ",", " "))...)
 		return nil
 	})

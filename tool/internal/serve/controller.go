@@ -14,8 +14,8 @@ import (
 
 func newController() *cobra.Command {
 	f := newServer("controller", "Run a controller, which elects masters (also as mqcontroller)", runController)
-	f.set.Bool("recover-alone", false, "after the loss of a majority: make this stopped member a new group of one "+
-		"with the decisions it holds, and exit")
+	f.set.Bool("recover-alone", false, "after a majority is lost, turn this stopped member into a one-member group "+
+		"that keeps its stored decisions, and exit")
 	return f.cmd
 }
 

@@ -32,9 +32,9 @@ type doctorFlags struct {
 // Doctor returns `skylark doctor`, which takes a broker's command line and fails if a check does.
 func Doctor() *cobra.Command {
 	var d doctorFlags
-	f := newCommand("doctor", "Check a broker's host, and dial the name servers and their brokers", d.run)
+	f := newCommand("doctor", "Check a broker's host and its connections to name servers and brokers", d.run)
 	f.set.StringVar(&d.data, "data", "", "check a standalone server with this `DIR` in place of a broker")
-	f.set.StringVar(&d.probe, "probe", "", "only ask this `URL`, such as http://127.0.0.1:8082/readyz")
+	f.set.StringVar(&d.probe, "probe", "", "check only this `URL`, such as http://127.0.0.1:8082/readyz")
 	d.security = clientflags.Add(f.set)
 	return f.cmd
 }

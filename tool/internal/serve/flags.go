@@ -61,7 +61,7 @@ func newServer(name, about string, run func(*flags, *config.File, *slog.Logger) 
 		}
 		return nil
 	})
-	f.set.StringVar(&f.pprof, "pprof", "", "loopback `ADDR` to serve profiles on, e.g. 127.0.0.1:6060; off without")
+	f.set.StringVar(&f.pprof, "pprof", "", "serve profiles on this loopback `ADDR`, such as 127.0.0.1:6060 (default off)")
 	f.set.StringVar(&f.profile, "cpuprofile", "", "`FILE` for a CPU profile of the whole run, written at the end")
 	return f
 }

@@ -28,7 +28,7 @@ func newStandalone() *cobra.Command {
 	var s standaloneFlags
 	f := newServer("standalone", "Run a name server and a broker in one process", s.run)
 	f.addLocalProxy(true)
-	f.set.StringVar(&s.data, "data", "data", "`DIR` for everything that is kept")
+	f.set.StringVar(&s.data, "data", "data", "`DIR` in which all data is stored")
 	f.set.StringVar(&s.host, "host", "", "`HOST` advertised to clients (default 127.0.0.1, or brokerIP1 of the file)")
 	f.set.IntVar(&s.nsPort, "namesrv-port", 0, "`PORT` of the name server (default 9876, or listenPort of --namesrv-conf)")
 	f.set.StringVar(&s.nsFile, "namesrv-conf", "", "`FILE` of properties of the name server")

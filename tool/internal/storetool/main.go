@@ -41,7 +41,7 @@ func Command(stdin io.Reader) *cobra.Command {
 	c.dump.declare(dump.Flags())
 	repair := c.newVerb("repair DIR", "Show the damage and the plan, and apply it after confirmation", c.repair)
 	repair.Flags().BoolVarP(&c.yes, "yes", "y", false, "apply the plan without asking")
-	rebuild := c.newVerb("rebuild DIR", "Make all queues and the index anew from the commit log", c.rebuild)
+	rebuild := c.newVerb("rebuild DIR", "Rebuild all queues and the index from the commit log", c.rebuild)
 	rebuild.Flags().Func("store-type", "convert the queues to this `TYPE`: default (files) or defaultRocksDB (key-value)",
 		func(value string) error {
 			if c.storeType = value; value != "default" && value != storeconf.KeyValueStoreType {
