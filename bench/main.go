@@ -83,7 +83,7 @@ func (c *command) common(fs *pflag.FlagSet, o *Options) {
 		return err
 	})
 	fs.StringVarP(&o.Broker, "broker", "b", "", "`ADDR` of a broker, in place of name servers")
-	fs.StringVarP(&o.Topic, "topic", "t", o.Topic, "`TOPIC` to use; every command except consume creates it if necessary")
+	fs.StringVarP(&o.Topic, "topic", "t", o.Topic, "`TOPIC` to use; it is created if necessary, except by consume and pop")
 	fs.IntVar(&o.Queues, "queues", o.Queues, "create a new topic with `N` queues on each broker")
 	fs.Func("serialize", "`TYPE` of headers: json or rocketmq (default json)", func(v string) error {
 		switch strings.ToLower(v) {
@@ -157,7 +157,7 @@ func consumerFlags(fs *pflag.FlagSet, o *Options) {
 	fs.BoolVar(&o.CheckCRC, "check-crc", false, "check the checksum of every body")
 	if o.Kind == Consume {
 		fs.StringVar((*string)(&o.From), "from", string(o.From), "`WHERE` to begin: first, last or group")
-		fs.BoolVar(&o.Loop, "loop", false, "start again from the first message at the end of a queue")
+		fs.BoolVar(&o.Loop, "loop", false, "at the end of a queue, start again from its first message")
 		fs.IntVar(&o.Share, "share", 0, "share `N` connections among all groups (default --conns for each group)")
 	}
 }

@@ -195,6 +195,13 @@ func TestHelp(t *testing.T) {
 	}
 }
 
+func TestHelpNamesTheCommandsThatCreateNoTopic(t *testing.T) {
+	for _, kind := range []Kind{Produce, Consume, EndToEnd, Pop, Idle} {
+		o, help := DefaultOptions(kind), newLoadCommand(kind, "").Flag("topic").Usage
+		require.Equal(t, !o.makes(), strings.Contains(help, string(kind)), "%s: %s", kind, help)
+	}
+}
+
 // The command from flags to report.
 func TestMainCommand(t *testing.T) {
 	f := startFake(t, true)
