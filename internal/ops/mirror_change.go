@@ -49,7 +49,7 @@ type CreateMirrorArgs struct {
 	Groups         []string          `json:"groups" help:"consumer groups whose offsets are copied, if the source allows only consumer requests"`
 	PullGroup      string            `json:"pullGroup" help:"the group that the mirror pulls as (default TOOLS_CONSUMER)"`
 	PopHold        string            `json:"popHold" default:"15m" help:"delay for copying offsets if the source hides unacknowledged POP messages; 0s if no consumer uses POP or gRPC"`
-	AcceptDiverged bool              `json:"acceptDiverged" help:"copy into a topic that has different messages here, if the source's consumer groups are past those offsets"`
+	AcceptDiverged bool              `json:"acceptDiverged" help:"keep differing messages here and skip the source's at those offsets, if all groups have passed them there"`
 	RouteToSource  bool              `json:"routeToSource" help:"send the clients of this cluster to the source until the promotion"`
 	CopyUsers      bool              `json:"copyUsers" help:"also create the source's users and policies here, once"`
 	SourceLogin

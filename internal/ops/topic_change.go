@@ -40,7 +40,7 @@ type TopicSpec struct {
 type TopicUpdate struct {
 	TopicSpec
 	NoDrain bool     `json:"noDrain,omitempty" help:"remove queues at once, which hides their unread messages"`
-	Abandon []string `json:"abandon,omitempty" help:"do not wait for these consumer groups, or offline clients given as GROUP/CLIENT"`
+	Abandon []string `json:"abandon,omitempty" help:"remove queues even if these groups or offline clients (GROUP/CLIENT) miss messages"`
 }
 
 var permTexts = [...]string{0: "none", codec.PermWrite: "W", codec.PermRead: "R", readWrite: "RW"}

@@ -16,7 +16,7 @@ import (
 // NameListArgs select topics or groups.
 type NameListArgs struct {
 	ListArgs
-	System bool `json:"system" help:"include system, retry and dead-letter entries"`
+	System bool `json:"system" help:"include system groups, or system, retry and dead-letter topics"`
 }
 
 // TopicArgs name a topic.

@@ -66,7 +66,7 @@ type UserSpec struct {
 	Super    *bool  `json:"super" help:"the user may do everything"`
 	Disabled *bool  `json:"disabled" help:"the user may do nothing"`
 
-	Attributes map[string]string `json:"attributes" help:"limits max.send.rate, max.send.bytes and max.connections; each is a number, unlimited, or empty for the default"`
+	Attributes map[string]string `json:"attributes" help:"KEY=VALUE for max.send.rate, max.send.bytes or max.connections: a number, unlimited, or empty for the default"`
 }
 
 func (a *UserSpec) request(code int) *codec.Command {

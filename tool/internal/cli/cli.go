@@ -64,7 +64,7 @@ func newAdmin(r *runner) *cobra.Command {
 	top := cmdline.Parent("admin", "Inspect and change a Skylark or RocketMQ cluster",
 		r.newHandover(), r.newController(), r.newContexts(), posix(cmdline.Completion()))
 	top.Long = top.Short + ".\n\n" +
-		"Exit codes: 0 done, 1 failed, 2 wrong input, 3 not found, 4 denied, 5 incomplete because a server did not answer."
+		"Exit codes: 0 done, 1 failed, 2 wrong input, 3 not found, 4 denied, 5 incomplete (the warnings say why)."
 	top.Example = "  skylark admin topic list -n 10.0.0.7:9876 -o json\n  skylark admin group diagnose billing"
 	r.addFlags(top)
 	parents := map[string]*cobra.Command{}
