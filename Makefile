@@ -142,7 +142,7 @@ archives: bin/skylark
 console: bin/skylark ## Test the console in Chromium
 	SKYLARK='$(CURDIR)/bin/skylark' $(GO) test -C test/console -vet=off -count=1 -timeout 30m -v .
 
-# A write error on ext4 and a full btrfs volume, on loop devices. Needs root.
+# A write error on ext4, a full btrfs volume, and bad sectors on those and XFS, all on loop devices. Needs root.
 disk-faults:
 	$(BLACKBOX) -run TestDisk ./test/crash
 

@@ -14,6 +14,9 @@ import (
 // osPageSize is the page of this machine; 16 KiB on Apple silicon, 4 or 64 KiB on linux/arm64.
 var osPageSize = int64(os.Getpagesize())
 
+// MachinePageSize is the unit in which the kernel reads and writes files.
+func MachinePageSize() int64 { return osPageSize }
+
 // diskMapping is a shared mapping of a file of OS. It holds no descriptor.
 type diskMapping struct {
 	name     string

@@ -21,7 +21,10 @@ const (
 	maxHeaderBytes = record.BodyAt + 4 + 24
 )
 
-var ErrNoRecord = errors.New("no record starts here")
+var (
+	ErrNoRecord   = errors.New("no record starts here")
+	ErrUnreadable = errors.New("the disk cannot read it")
+)
 
 // Reader reads and checks records of the CommitLog without mapping it. The caller looks at err before it acts on
 // what was read.
@@ -34,7 +37,7 @@ type Reader struct {
 }
 
 func NewReader(o *base.Settings, check record.Check) *Reader {
-	files := &mapped.FileSet{FS: o.FS, Dir: o.CommitLogDir, FileSize: o.MappedFileSizeCommitLog}
+	files := &mapped.FileSet{FS: o.FS, Dir: o.CommitLogDir, FileSize: o.MappedFileSizeCommitLog, Salvage: o.Offline}
 	return &Reader{Window: mapped.Window{Read: files.Read, MaxBytes: LogWindowBytes}, Files: files, check: check}
 }
 
@@ -72,7 +75,7 @@ func (r *Reader) Record(p int64) (rec codec.Record, err error) {
 	case len(rec.Topic) == 0 || bytes.IndexByte(rec.Topic, 0) >= 0: // a checksum may cover the body only
 		err = fmt.Errorf("%w: record of topic %q", codec.ErrCorrupt, rec.Topic)
 	case len(r.Files.Unreadable) > 0 && r.Files.FailedIn(base.Range{From: p, To: p + size}):
-		err = errors.New("the disk cannot read it")
+		err = ErrUnreadable
 	}
 	return rec, err
 }

@@ -59,6 +59,9 @@ type FileSet struct {
 	FS       vfs.FS
 	Dir      string
 	FileSize int64
+	// Salvage has the pages of a failed read tried past the page cache, which fails intact neighbours of a bad sector too.
+	// A mapping may therefore still fault where Read succeeds.
+	Salvage bool
 	// Unreadable are the pages for which the disk answered EIO.
 	Unreadable []base.Range
 
@@ -99,9 +102,13 @@ func (s *FileSet) Read(b []byte, offset int64) error {
 	if !errors.Is(err, syscall.EIO) {
 		return fmt.Errorf("store: %w", err)
 	}
+	read := vfs.File.ReadAt
+	if s.Salvage {
+		read = vfs.ReadUncached
+	}
 	for len(b) > 0 {
 		page := b[:min(int64(len(b)), vfs.PageSize-(offset-s.openFrom)%vfs.PageSize)]
-		if _, err := f.ReadAt(page, offset-s.openFrom); err != nil && !errors.Is(err, io.EOF) {
+		if _, err := read(f, page, offset-s.openFrom); err != nil && !errors.Is(err, io.EOF) {
 			s.Unreadable = append(s.Unreadable, base.Range{From: offset, To: offset + int64(len(page))})
 		}
 		b, offset = b[len(page):], offset+int64(len(page))

@@ -119,6 +119,9 @@ func (a *Audit) walkFile(limit int64) bool {
 		}
 		a.end += int64(rec.TotalSize)
 		if rec.IsBlank() {
+			if a.o.Offline { // planUnreadable needs to know of bad sectors in the padding
+				a.log.Each(base.Range{From: a.end - int64(rec.TotalSize), To: a.end}, func(int64, []byte) bool { return true })
+			}
 			continue
 		}
 		d.From(&rec, rec.PhyOffset)

@@ -5,6 +5,7 @@ import (
 
 	"skylark/codec"
 	"skylark/store/internal/base"
+	"skylark/store/internal/commitlog"
 	"skylark/store/internal/mapped"
 	"skylark/store/internal/record"
 )
@@ -59,7 +60,7 @@ func logFinding(s *mapped.FileSet, kind FindingKind, r base.Range, detail, repai
 func damageFindings(s *mapped.FileSet, d *logDamage) []Finding {
 	detail := d.cause.Error()
 	if d.unreadable {
-		detail = "the disk cannot read it"
+		detail = commitlog.ErrUnreadable.Error()
 	}
 	if d.searched {
 		detail += "; no queue entry shows where it ends, so the next record was searched for"

@@ -49,7 +49,11 @@ func (in *Inspection) Plan() (steps []Step, end int64, err error) {
 	if err != nil {
 		return nil, 0, err
 	}
-	steps = append(steps, tail...) // first, because a spare file makes room for the copies
+	// The tail comes before the damage, because a spare file makes room for the copies.
+	steps = slices.Concat(steps, in.planUnreadable(w), tail)
+	if err := a.err(); err != nil {
+		return nil, 0, err
+	}
 	for _, d := range a.damage {
 		steps = append(steps, Step{damageFindings(&w.FileSet, d), func() error { return w.markLost(d) }})
 	}

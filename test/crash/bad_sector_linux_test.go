@@ -1,0 +1,183 @@
+//go:build interop
+
+package crash
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"golang.org/x/sys/unix"
+
+	"skylark/client"
+	"skylark/codec"
+	"skylark/test/internal/rig"
+)
+
+const logFileBytes = 8 << 20
+
+var smallFiles = fmt.Sprintf("mappedFileSizeCommitLog=%d scrubBytesPerSecond=0 ", logFileBytes)
+
+// agingDisk is a volume whose sectors can go bad. Its image is a file on btrfs, which fails the read of a block with a wrong
+// checksum until the block is written again.
+type agingDisk struct {
+	t          *testing.T
+	dir, store string
+	outerImage string
+	outer      string
+	image      string
+}
+
+// eachAgingDisk runs a test on the file systems that cache a file in folios of many pages, which can only be read whole.
+func eachAgingDisk(t *testing.T, test func(t *testing.T, d *agingDisk)) {
+	for _, mkfs := range [][]string{{"mkfs.ext4", "-b", "4096"}, {"mkfs.xfs", "-s", "size=4096"}, {"mkfs.btrfs"}} {
+		t.Run(mkfs[0], func(t *testing.T) {
+			dir := t.TempDir()
+			d := &agingDisk{t: t, dir: dir, store: dir + "/store", outerImage: dir + "/image", outer: dir + "/outer",
+				image: dir + "/outer/image"}
+			makeVolume(t, d.outerImage, "mkfs.btrfs")
+			mount(t, d.outer, "-o", "loop", d.outerImage)
+			makeVolume(t, d.image, mkfs[0], mkfs[1:]...)
+			d.attach()
+			test(t, d)
+		})
+	}
+}
+
+// attach mounts the store. Direct I/O keeps the cache of btrfs from widening an error.
+func (d *agingDisk) attach() {
+	out, err := exec.Command("losetup", "--direct-io=on", "--sector-size=4096", "--find", "--show", d.image).CombinedOutput()
+	require.NoError(d.t, err, "%s", out)
+	device := strings.TrimSpace(string(out))
+	defer shell(d.t, "losetup", "--detach", device) // which takes effect when it is unmounted
+	mount(d.t, d.store, device)
+}
+
+// start starts a broker on the disk, and ends it after a minute, because a consumer that waits would ask for ever.
+func (d *agingDisk) start(settings string) *process {
+	p := start(d.t, d.dir, smallFiles+settings)
+	timer := time.AfterFunc(time.Minute, p.kill)
+	d.t.Cleanup(func() { timer.Stop() })
+	return p
+}
+
+// load sends small messages around one that fills whole pages.
+func (d *agingDisk) load(p *process) *acked {
+	a := newAcked()
+	require.Nil(d.t, a.sendUpTo(d.t, p, 3000, 2000))
+	require.Nil(d.t, a.sendUpTo(d.t, p, 1, 2*os.Getpagesize()))
+	require.Nil(d.t, a.sendUpTo(d.t, p, 3000, 2000))
+	return a
+}
+
+func (d *agingDisk) logFile(i int) string { return fmt.Sprintf("%s/commitlog/%020d", d.store, i*logFileBytes) }
+
+func pageOf(letter byte) []byte { return bytes.Repeat([]byte{letter}, os.Getpagesize()) }
+
+// spoil makes the pages unreadable that are filled with a letter. At least one must be in the log file with this index.
+func (d *agingDisk) spoil(letter byte, file int) {
+	shell(d.t, "umount", d.store)
+	shell(d.t, "umount", d.outer)
+	f, err := os.OpenFile(d.outerImage, os.O_RDWR, 0)
+	require.NoError(d.t, err)
+	defer f.Close()
+	image, err := unix.Mmap(int(f.Fd()), 0, 512<<20, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
+	require.NoError(d.t, err)
+	body, spoiled := pageOf(letter), 0
+	for at := 0; at < len(image); at += len(body) {
+		if bytes.HasPrefix(image[at:], body) { // btrfs may have old copies too
+			image[at], spoiled = 0, spoiled+1
+		}
+	}
+	require.NoError(d.t, unix.Munmap(image))
+	require.Positive(d.t, spoiled)
+	mount(d.t, d.outer, "-o", "loop", d.outerImage)
+	d.attach()
+	_, err = os.ReadFile(d.logFile(file))
+	require.ErrorIs(d.t, err, unix.EIO)
+}
+
+// repair returns what the command has printed.
+func (d *agingDisk) repair() string {
+	out, err := exec.Command(binary, "store", "repair", "--yes", "-c", d.dir+"/conf/broker.conf", d.store).CombinedOutput()
+	require.NoError(d.t, err, "%s", out)
+	return string(out)
+}
+
+func TestDiskRepairDiscardsOnlyTheMessageOnABadSector(t *testing.T) {
+	eachAgingDisk(t, func(t *testing.T, d *agingDisk) {
+		p := d.start("")
+		a := d.load(p)
+		p.stop(t)
+		d.spoil('x', 0)
+		out := d.repair()
+
+		c := dialTool(t, d.start(""))
+		for q := range int32(queues) {
+			h := codec.PullMessageHeader{ConsumerGroup: []byte("g"), QueueID: q, SysFlag: codec.PullFlagSubscription,
+				Subscription: []byte("*")}
+			eachPulled(t, c.Conn, h, func(rec *codec.Record) { delete(a.at, string(rec.Body)) })
+		}
+		require.Equal(t, 1, a.count(), "lost messages; the repair said:\n%s", out)
+	})
+}
+
+func TestDiskRepairClearsABadSectorBesideTheRecords(t *testing.T) {
+	for file, name := range []string{"in the padding of a file", "after the end of the log"} {
+		t.Run(name, func(t *testing.T) {
+			eachAgingDisk(t, func(t *testing.T, d *agingDisk) {
+				a, p := newAcked(), d.start("")
+				require.Nil(t, a.sendUpTo(t, p, 4, 3<<20))
+				require.Nil(t, a.sendUpTo(t, p, 100, 2000))
+				p.stop(t)
+				log, err := os.ReadFile(d.logFile(file))
+				require.NoError(t, err)
+				page := os.Getpagesize()
+				near := (len(bytes.TrimRight(log, "\x00"))/page + 4) * page
+				f, err := os.OpenFile(d.logFile(file), os.O_WRONLY, 0)
+				require.NoError(t, err)
+				_, err = f.WriteAt(pageOf('y'), int64(near))
+				_, farErr := f.WriteAt(pageOf('y'), int64(logFileBytes-page))
+				require.NoError(t, errors.Join(err, farErr, f.Close()))
+				d.spoil('y', file)
+
+				require.Contains(t, d.repair(), "the disk cannot read it")
+				_, err = os.ReadFile(d.logFile(file))
+				require.NoError(t, err)
+				p = d.start("")
+				require.Nil(t, a.sendUpTo(t, p, 100, 2000))
+				a.requireAll(t, p)
+			})
+		})
+	}
+}
+
+func TestDiskWithABadSectorIsMendedFromAReplica(t *testing.T) {
+	eachAgingDisk(t, func(t *testing.T, d *agingDisk) {
+		c := rig.New(t, client.Options{})
+		namesrv := c.Start(rig.Server{Role: "namesrv", Binary: binary})
+		common, slaveDir := "namesrvAddr="+namesrv.Addr(), t.TempDir()
+		startBoth := func() (master, slave *process) {
+			master = d.start(common + " brokerRole=SYNC_MASTER")
+			c.Await("the master has registered", func() bool {
+				info, err := client.NewNameServers(c.Client, []string{namesrv.Addr()}).ClusterInfo(t.Context())
+				return err == nil && client.Masters(info)["b"] == master.Addr()
+			})
+			return master, start(t, slaveDir, smallFiles+common+" brokerRole=SLAVE brokerId=1")
+		}
+		master, slave := startBoth()
+		c.Await("the slave follows", func() bool { return newAcked().sendUpTo(t, master, 1, 1) == nil })
+		a := d.load(master)
+		slave.stop(t)
+		master.stop(t)
+		d.spoil('x', 0)
+		master, _ = startBoth()
+		a.requireAll(t, master)
+	})
+}
