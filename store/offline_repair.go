@@ -118,6 +118,9 @@ func (t *Offline) recoverAndClose(s *MessageStore, in *recovery.Inspection, work
 	if t.Progress != nil {
 		t.Progress("writing the log and the queues", 0, 0)
 	}
+	if _, err := s.clearUnreadableQueues(); err != nil {
+		return err
+	}
 	if err := s.recover(in); err != nil {
 		return err
 	}

@@ -10,6 +10,7 @@ import (
 	"skylark/store/internal/checkpoint"
 	"skylark/store/internal/mapped"
 	"skylark/store/internal/queue"
+	"skylark/store/internal/queuefile"
 	"skylark/store/internal/recovery"
 )
 
@@ -54,6 +55,14 @@ func (s *MessageStore) recover(in *recovery.Inspection) (err error) {
 	s.log.Info("store recovered", "clean", in.Clean, "scannedFrom", in.From, "end", end, "shownTo", s.reput.where(),
 		"minPhyOffset", s.cl.MinOffset(), "elapsed", s.o.Clock.Now().Sub(began))
 	return s.finishRecovery(in, end)
+}
+
+// clearUnreadableQueues turns the bad sectors of queue files into damage that can be repaired, and reports any.
+func (s *MessageStore) clearUnreadableQueues() (bool, error) {
+	if files, ok := s.backend.(*queuefile.Files); ok {
+		return files.ClearUnreadable()
+	}
+	return false, nil
 }
 
 // claim makes and locks the directories of a store that has passed its inspection.

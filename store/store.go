@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"math"
 	"sync"
+	"syscall"
 
 	"skylark/internal/vfs"
 	"skylark/store/internal/base"
@@ -73,18 +74,30 @@ type MessageStore struct {
 // another broker uses a directory, ErrCorrupt when files are missing or cannot have been made with this configuration,
 // and those of the file system. After the first two the directories are as they were.
 func Open(o Options) (*MessageStore, error) {
-	s, err := lockStore(o)
-	if err != nil {
-		return nil, err
+	s, cleared, err := open(o)
+	if cleared { // recovery can be repeated, as after a crash
+		s, _, err = open(o)
+	}
+	return s, err
+}
+
+// open also reports whether it has failed at unreadable pages of the queues, and has overwritten them.
+func open(o Options) (s *MessageStore, cleared bool, err error) {
+	if s, err = lockStore(o); err != nil {
+		return nil, false, err
 	}
 	in, err := recovery.Inspect(s.o, s.backend)
 	if err == nil {
-		err = s.recover(in)
+		if err = s.recover(in); errors.Is(err, vfs.ErrFault) || errors.Is(err, syscall.EIO) {
+			var clearErr error
+			cleared, clearErr = s.clearUnreadableQueues()
+			err = errors.Join(err, clearErr)
+		}
 	}
 	if err != nil {
-		return nil, errors.Join(err, s.release())
+		return nil, cleared, errors.Join(err, s.release())
 	}
-	return s, nil
+	return s, false, nil
 }
 
 // lockStore makes a store that holds its directories, as far as they exist, and has read nothing yet.

@@ -4,7 +4,6 @@ package crash
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -80,8 +79,8 @@ func (d *agingDisk) logFile(i int) string { return fmt.Sprintf("%s/commitlog/%02
 
 func pageOf(letter byte) []byte { return bytes.Repeat([]byte{letter}, os.Getpagesize()) }
 
-// spoil makes the pages unreadable that are filled with a letter. At least one must be in the log file with this index.
-func (d *agingDisk) spoil(letter byte, file int) {
+// spoil makes the pages unreadable that are filled with a letter. At least one must be in the file.
+func (d *agingDisk) spoil(letter byte, file string) {
 	shell(d.t, "umount", d.store)
 	shell(d.t, "umount", d.outer)
 	f, err := os.OpenFile(d.outerImage, os.O_RDWR, 0)
@@ -99,8 +98,20 @@ func (d *agingDisk) spoil(letter byte, file int) {
 	require.Positive(d.t, spoiled)
 	mount(d.t, d.outer, "-o", "loop", d.outerImage)
 	d.attach()
-	_, err = os.ReadFile(d.logFile(file))
+	_, err = os.ReadFile(file)
 	require.ErrorIs(d.t, err, unix.EIO)
+}
+
+// spoilAt makes the pages at some positions of a file unreadable.
+func (d *agingDisk) spoilAt(file string, positions ...int) {
+	f, err := os.OpenFile(file, os.O_WRONLY, 0)
+	require.NoError(d.t, err)
+	for _, at := range positions {
+		_, err = f.WriteAt(pageOf('y'), int64(at))
+		require.NoError(d.t, err)
+	}
+	require.NoError(d.t, f.Close())
+	d.spoil('y', file)
 }
 
 // repair returns what the command has printed.
@@ -115,7 +126,7 @@ func TestDiskRepairDiscardsOnlyTheMessageOnABadSector(t *testing.T) {
 		p := d.start("")
 		a := d.load(p)
 		p.stop(t)
-		d.spoil('x', 0)
+		d.spoil('x', d.logFile(0))
 		out := d.repair()
 
 		c := dialTool(t, d.start(""))
@@ -140,12 +151,7 @@ func TestDiskRepairClearsABadSectorBesideTheRecords(t *testing.T) {
 				require.NoError(t, err)
 				page := os.Getpagesize()
 				near := (len(bytes.TrimRight(log, "\x00"))/page + 4) * page
-				f, err := os.OpenFile(d.logFile(file), os.O_WRONLY, 0)
-				require.NoError(t, err)
-				_, err = f.WriteAt(pageOf('y'), int64(near))
-				_, farErr := f.WriteAt(pageOf('y'), int64(logFileBytes-page))
-				require.NoError(t, errors.Join(err, farErr, f.Close()))
-				d.spoil('y', file)
+				d.spoilAt(d.logFile(file), near, logFileBytes-page)
 
 				require.Contains(t, d.repair(), "the disk cannot read it")
 				_, err = os.ReadFile(d.logFile(file))
@@ -176,8 +182,38 @@ func TestDiskWithABadSectorIsMendedFromAReplica(t *testing.T) {
 		a := d.load(master)
 		slave.stop(t)
 		master.stop(t)
-		d.spoil('x', 0)
+		d.spoil('x', d.logFile(0))
 		master, _ = startBoth()
 		a.requireAll(t, master)
 	})
+}
+
+// An entry has 20 bytes. The one before the third page has only its tags code on that page.
+func TestDiskWithABadSectorInAQueueLosesNoEntry(t *testing.T) {
+	const entries, largeQueueFiles = 1500, "mappedFileSizeConsumeQueue=600000"
+	page := os.Getpagesize()
+	for name, at := range map[string]int{"first": 0, "middle": 2 * page, "last": entries * 20 / page * page} {
+		for _, offline := range []bool{false, true} {
+			t.Run(fmt.Sprint(name, " page, offline ", offline), func(t *testing.T) {
+				eachAgingDisk(t, func(t *testing.T, d *agingDisk) {
+					a, p := newAcked(), d.start(largeQueueFiles)
+					c := dialTool(t, p)
+					for i := range entries {
+						require.True(t, a.send(t, c.Conn, sendRequest("pg", 0, "TAGS\x01t\x02", fmt.Append(nil, i))))
+					}
+					p.stop(t)
+					d.spoilAt(fmt.Sprintf("%s/consumequeue/%s/0/%020d", d.store, topicName, 0), at)
+					if offline {
+						require.Contains(t, d.repair(), "damaged-queue")
+					}
+					h := codec.PullMessageHeader{ConsumerGroup: []byte("g"), SysFlag: codec.PullFlagSubscription,
+						Subscription: []byte("t")}
+					eachPulled(t, dialTool(t, d.start(largeQueueFiles)).Conn, h, func(rec *codec.Record) {
+						delete(a.at, string(rec.Body))
+					})
+					require.Empty(t, a.at, "skipped messages")
+				})
+			})
+		}
+	}
 }

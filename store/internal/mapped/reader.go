@@ -1,6 +1,7 @@
 package mapped
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -102,18 +103,34 @@ func (s *FileSet) Read(b []byte, offset int64) error {
 	if !errors.Is(err, syscall.EIO) {
 		return fmt.Errorf("store: %w", err)
 	}
-	read := vfs.File.ReadAt
-	if s.Salvage {
-		read = vfs.ReadUncached
-	}
 	for len(b) > 0 {
 		page := b[:min(int64(len(b)), vfs.PageSize-(offset-s.openFrom)%vfs.PageSize)]
-		if _, err := read(f, page, offset-s.openFrom); err != nil && !errors.Is(err, io.EOF) {
+		if _, err := s.readPage(f, page, offset-s.openFrom); err != nil && !errors.Is(err, io.EOF) {
 			s.Unreadable = append(s.Unreadable, base.Range{From: offset, To: offset + int64(len(page))})
 		}
 		b, offset = b[len(page):], offset+int64(len(page))
 	}
 	return nil
+}
+
+// readPage asks the cache last if it salvages, because each read of a bad sector may take seconds.
+func (s *FileSet) readPage(f vfs.File, b []byte, at int64) (int, error) {
+	if s.Salvage {
+		if n, err := vfs.ReadUncached(f, b, at); !errors.Is(err, syscall.EIO) {
+			return n, err
+		}
+	}
+	return f.ReadAt(b, at)
+}
+
+// UnreadablePages returns the pages of this machine that Unreadable touches, each once and in order.
+func (s *FileSet) UnreadablePages() (pages []base.Range) {
+	for _, r := range s.Unreadable {
+		from := r.From - (r.From-s.FileStart(r.From))%vfs.MachinePageSize()
+		pages = append(pages, base.Range{From: from, To: min(from+vfs.MachinePageSize(), s.FileEnd(from))})
+	}
+	slices.SortFunc(pages, func(a, b base.Range) int { return cmp.Compare(a.From, b.From) })
+	return slices.Compact(pages)
 }
 
 // FailedIn tells whether a read in r has met an unreadable page.
@@ -187,6 +204,14 @@ func (w *Window) Bytes(offset, n, limit int64) []byte {
 		clear(w.buf)
 	}
 	return w.buf[:n:n]
+}
+
+// WriteZeros overwrites at most HugeZeroPiece bytes, which may be unreadable pages. It touches its zeros first: the kernel
+// splits a write at a page of the source that is not in memory, and would then have to read the rest of the file's page.
+func WriteZeros(f vfs.File, pos, n int64) error {
+	zeros := ZeroBytes[:n]
+	_, err := f.WriteAt(zeros[LastNonZero(zeros):], pos)
+	return err
 }
 
 // SyncDirs makes the names in directories durable; those that are gone are left out.

@@ -6,6 +6,7 @@ import (
 	iofs "io/fs"
 	"path"
 	"slices"
+	"syscall"
 
 	"skylark/internal/vfs"
 	"skylark/store/internal/base"
@@ -50,6 +51,11 @@ func (b *Files) apply(c queue.Change) error {
 		}
 		return b.edit(segment{c.Stream, from}, at == 0, func(f vfs.File) error {
 			_, err := f.WriteAt(part, at)
+			if c.Op == queue.Overwrite && errors.Is(err, syscall.EIO) {
+				// The repair still fails. It must begin again, because its audit has not seen the zeros.
+				_, clearErr := b.clearUnreadable(segment{c.Stream, from})
+				return errors.Join(err, clearErr)
+			}
 			return err
 		})
 	})

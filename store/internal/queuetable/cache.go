@@ -126,7 +126,7 @@ func (s *strip) read(dst []byte, pos int64, pages *mapped.Pager) queue.ReadStatu
 			}
 		}
 		n := min(int64(len(dst)), p.To-pos)
-		if status := p.read(dst[:n], pos, stored, pages); status != queue.ReadOK {
+		if status := p.read(dst[:n], pos, stored, s.part, pages); status != queue.ReadOK {
 			return status
 		}
 		dst, pos = dst[n:], pos+n
@@ -174,8 +174,8 @@ func (s *strip) load(pos, stored int64, version uint32) *piece {
 	return p
 }
 
-// read copies from the piece and gives the reference back. A page that the disk cannot read is zeros.
-func (p *piece) read(dst []byte, pos, stored int64, pages *mapped.Pager) queue.ReadStatus {
+// read copies from the piece and gives the reference back. An entry that the disk cannot read is zeros.
+func (p *piece) read(dst []byte, pos, stored int64, part queue.Part, pages *mapped.Pager) queue.ReadStatus {
 	mf, at, n := p.file, pos-p.From, int64(len(dst))
 	if mf == nil {
 		copy(dst, p.bytes[at:])
@@ -188,9 +188,15 @@ func (p *piece) read(dst []byte, pos, stored int64, pages *mapped.Pager) queue.R
 	} else if pages != nil && !pages.InMemory(mf, at, n) {
 		return queue.ReadCold
 	}
-	if mapped.Copy(dst, mf.Data()[at:]) != nil {
-		clear(dst)
+	if mapped.Copy(dst, mf.Data()[at:]) == nil {
+		return queue.ReadOK
 	}
+	// The entries before the bad page must not look damaged, since a repair would find nothing wrong with them.
+	n = part.ItemBytes()
+	for part != queue.Units && int64(len(dst)) >= n && mapped.Copy(dst[:n], mf.Data()[at:]) == nil {
+		dst, at = dst[n:], at+n
+	}
+	clear(dst)
 	return queue.ReadOK
 }
 

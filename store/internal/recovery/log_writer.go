@@ -160,7 +160,7 @@ func (w *logWriter) clearUnreadable(f vfs.File, d *logDamage) error {
 	pos := (d.From - start + vfs.PageSize - 1) / vfs.PageSize * vfs.PageSize
 	for end := (d.To - start) / vfs.PageSize * vfs.PageSize; d.unreadable && pos < end; {
 		n := pieceBytes(pos, end-pos, mapped.HugeZeroPiece)
-		if _, err := f.WriteAt(mapped.ZeroBytes[:n], pos); err != nil {
+		if err := mapped.WriteZeros(f, pos, n); err != nil {
 			return err
 		}
 		pos += n
