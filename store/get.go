@@ -355,7 +355,7 @@ func (g *getter) take(entry *queue.Entry, u *queue.Unit) bool {
 	filter, tagsKnown := g.req.Filter, true
 	if filter != nil {
 		var match bool
-		if match, tagsKnown = g.matchEntry(filter, e.TagsCode, u); !match {
+		if match, tagsKnown = g.matchEntry(filter, entry, u); !match {
 			g.pulling = e.PhyOffset
 			g.status(GetNoMatchedMessage)
 			return true

@@ -3,16 +3,18 @@ package store
 import (
 	"skylark/codec"
 	"skylark/store/internal/base"
+	"skylark/store/internal/commitlog"
 	"skylark/store/internal/queue"
 	"skylark/store/internal/record"
 )
 
 // matchEntry judges by the entry and, where that has an address, its unit. tagsKnown is false if the record has to tell:
-// the unit or the record is lost, or it is a batch without tags of its own (see matchTags).
-func (g *getter) matchEntry(filter MessageFilter, tagsCode int64, u *queue.Unit) (match, tagsKnown bool) {
-	if !queue.IsExtAddress(tagsCode) {
+// the unit, the record or the tags code may be lost, or it is a batch without tags of its own (see matchTags).
+func (g *getter) matchEntry(filter MessageFilter, e *queue.Entry, u *queue.Unit) (match, tagsKnown bool) {
+	if tagsCode := e.TagsCode; !queue.IsExtAddress(tagsCode) {
 		match = filter.MatchQueueEntry(tagsCode)
-		if !match && (tagsCode == 0 && g.head.Kind == base.BatchKind || tagsCode == record.UnknownTagsCode) {
+		if !match && (tagsCode == 0 && (g.head.Kind == base.BatchKind || g.tagsReachNextSector(e.Base)) ||
+			tagsCode == record.UnknownTagsCode) {
 			return true, false
 		}
 		return match, true
@@ -21,6 +23,14 @@ func (g *getter) matchEntry(filter MessageFilter, tagsCode int64, u *queue.Unit)
 		return true, false
 	}
 	return filter.MatchQueueEntry(u.TagsCode) && (g.filter == nil || g.filter.MatchUnit(u.StoreTimestamp, u.BitMap)), true
+}
+
+// tagsReachNextSector reports whether a zeroed sector can take the tags code of a plain entry and leave the rest valid. That
+// holds for one entry in 64.
+func (g *getter) tagsReachNextSector(index int64) bool {
+	const tagsCodeBytes = 8
+	inNext := (index*queue.RefBytes%g.s.o.MappedFileSizeConsumeQueue + queue.RefBytes) % commitlog.SectorBytes
+	return inNext > 0 && inNext <= tagsCodeBytes
 }
 
 // matchRecord asks the filter about a record.

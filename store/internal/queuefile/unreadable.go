@@ -45,15 +45,11 @@ func (b *Files) clearUnreadable(file segment) (cleared bool, err error) {
 	b.o.Log.Error("the disk cannot read part of a queue file; the log has its entries", "file", b.path(file),
 		"pages", len(pages))
 	return true, mapped.EditFile(b.fs, b.path(file), func(f vfs.File) error {
-		var errs []error
 		for _, page := range pages {
-			errs = append(errs, mapped.WriteZeros(f, page.From-file.from, page.Len()))
-		}
-		for _, page := range pages { // an entry that had lost only its tags code would pass for an intact one
-			if head := page.From % file.Part.ItemBytes(); file.Part != queue.Units {
-				errs = append(errs, mapped.WriteZeros(f, page.From-file.from-head, head))
+			if err := mapped.WriteZeros(f, page.From-file.from, page.Len()); err != nil {
+				return err
 			}
 		}
-		return errors.Join(errs...)
+		return nil
 	})
 }

@@ -1,0 +1,52 @@
+package store
+
+import (
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"skylark/codec"
+	"skylark/internal/vfs"
+	"skylark/store/internal/commitlog"
+	"skylark/store/internal/mapped"
+	"skylark/store/internal/queue"
+)
+
+// A sector can begin inside an entry, which then keeps its place in the log and loses only its tags code.
+func TestZeroedSectorOfAQueueChangesNoTagsCode(t *testing.T) {
+	const count, fileBytes = 400, 170 * queue.RefBytes
+	sizes := func(o *Options) { o.MappedFileSizeConsumeQueue = fileBytes }
+	synctest.Test(t, func(t *testing.T) {
+		fs, k := vfs.NewMem(), specimenQueues[0]
+		s := new(quorum).start(t, fs, sizes)
+		for i := range count {
+			m := testMessage(k.Topic, k.QueueID, fmt.Sprint(i))
+			m.Properties = []byte("TAGS\x01t\x02")
+			mustPut(t, s, m)
+		}
+		awaitDispatch(t, s)
+		closeStore(t, s)
+		for _, from := range []int64{0, fileBytes} {
+			name := k.Dir("/store/consumequeue") + "/" + mapped.OffsetFileName(from)
+			for at := int64(0); at+commitlog.SectorBytes <= fileBytes; at += commitlog.SectorBytes {
+				damaged, r := fs.CloneAll(), reader{}
+				require.NoError(t, damaged.Corrupt(name, at, commitlog.SectorBytes, zeroOut))
+				again := damaged.CloneAll()
+				r.readFor(new(quorum).start(t, damaged, sizes), k, time.Minute)
+				require.Equal(t, count, r.count, "the sector at %d of %s", at, name)
+				s, listed := new(quorum).start(t, again, sizes), 0
+				for listed < count {
+					entries := s.QueueEntries(k.Topic, k.QueueID, QueueOffset(listed), 32)
+					require.NotEmpty(t, entries)
+					for _, e := range entries { // POP tells its records apart by this code, and delays are stored in it
+						require.Equal(t, codec.TagsCode([]byte("t")), e.TagsCode, "entry %d", listed)
+						listed++
+					}
+				}
+			}
+		}
+	})
+}
