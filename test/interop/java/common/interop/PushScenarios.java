@@ -114,6 +114,9 @@ final class PushScenarios {
         String t = s.topic(2);
         DefaultMQProducer p = s.producer();
         s.send(p, t, "A", 4, "old");
+        long sent = System.currentTimeMillis();
+        // A consumer is owed the messages of the millisecond in which it was created.
+        until(1000, "the next millisecond", () -> System.currentTimeMillis() > sent);
         Received r = broadcaster(s, t);
         s.send(p, t, "A", 4, "new");
         r.await(4, 30000);
