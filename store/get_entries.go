@@ -87,7 +87,7 @@ func (g *getter) listEntry(e *queue.Entry, u queue.Unit) (entry QueueEntry, ok b
 	switch {
 	case e.IsBlank():
 		entry.PhyOffset++ // it is the end of the record before, where one of another queue may start
-	case uint32(e.TagsCode) == 0 && len(b) > 0 && g.tagsReachNextSector(e.Base):
+	case len(b) > 0 && g.mayLackTags(e):
 		entry.TagsCode = g.tagsCodeOf(b)
 	case !queue.IsExtAddress(e.TagsCode):
 	case u.StoreTimestamp > 0:

@@ -3,7 +3,6 @@ package store
 import (
 	"skylark/codec"
 	"skylark/store/internal/base"
-	"skylark/store/internal/commitlog"
 	"skylark/store/internal/queue"
 	"skylark/store/internal/record"
 )
@@ -13,24 +12,20 @@ import (
 func (g *getter) matchEntry(filter MessageFilter, e *queue.Entry, u *queue.Unit) (match, tagsKnown bool) {
 	if tagsCode := e.TagsCode; !queue.IsExtAddress(tagsCode) {
 		match = filter.MatchQueueEntry(tagsCode)
-		if !match && (tagsCode == 0 && (g.head.Kind == base.BatchKind || g.tagsReachNextSector(e.Base)) ||
+		if !match && (tagsCode == 0 && (g.head.Kind == base.BatchKind || g.mayLackTags(e)) ||
 			tagsCode == record.UnknownTagsCode) {
 			return true, false
 		}
 		return match, true
 	}
-	if u.StoreTimestamp <= 0 || u.TagsCode == record.UnknownTagsCode {
+	if u.StoreTimestamp <= 0 || u.TagsCode == record.UnknownTagsCode || g.mayLackTags(e) {
 		return true, false
 	}
 	return filter.MatchQueueEntry(u.TagsCode) && (g.filter == nil || g.filter.MatchUnit(u.StoreTimestamp, u.BitMap)), true
 }
 
-// tagsReachNextSector reports whether a zeroed sector can take the tags code of a plain entry and leave the rest valid. That
-// holds for one entry in 64.
-func (g *getter) tagsReachNextSector(index int64) bool {
-	const tagsCodeBytes = 8
-	inNext := (index*queue.RefBytes%g.s.o.MappedFileSizeConsumeQueue + queue.RefBytes) % commitlog.SectorBytes
-	return inNext > 0 && inNext <= tagsCodeBytes
+func (g *getter) mayLackTags(e *queue.Entry) bool {
+	return e.MayLackTags(e.Base, g.s.o.MappedFileSizeConsumeQueue)
 }
 
 // matchRecord asks the filter about a record.

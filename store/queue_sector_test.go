@@ -50,3 +50,31 @@ func TestZeroedSectorOfAQueueChangesNoTagsCode(t *testing.T) {
 		}
 	})
 }
+
+// What a zeroed sector leaves of an address is that of the first unit. The queue's end is rebuilt behind such an entry.
+func TestZeroedSectorOfAQueueGivesNoEntryTheUnitOfAnother(t *testing.T) {
+	const cutAt = 3 * commitlog.SectorBytes // in the middle of a tags code
+	units := func(o *Options) { o.MappedFileSizeConsumeQueue, o.EnableConsumeQueueExt = 170*queue.RefBytes, true }
+	for name, count := range map[string]int{"in the middle": 160, "at the end": 100} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				fs, k, r := vfs.NewMem(), specimenQueues[0], reader{}
+				s := new(quorum).start(t, fs, units)
+				const tagged = cutAt / queue.RefBytes
+				for i := range count {
+					m := testMessage(k.Topic, k.QueueID, fmt.Sprint(i))
+					if i >= 1 && i <= tagged {
+						m.Properties = []byte("TAGS\x01t\x02")
+					}
+					mustPut(t, s, m)
+				}
+				awaitDispatch(t, s)
+				closeStore(t, s)
+				file := k.Dir("/store/consumequeue") + "/" + mapped.OffsetFileName(0)
+				require.NoError(t, fs.Corrupt(file, cutAt, commitlog.SectorBytes, zeroOut))
+				r.readFor(new(quorum).start(t, fs, units), k, time.Minute)
+				require.Equal(t, tagged, r.count)
+			})
+		})
+	}
+}

@@ -67,6 +67,17 @@ func (cq *Head) CheckEntry(b []byte, e *Entry, check record.Check) EntryState {
 	return EntryIntact
 }
 
+// MayLackTags reports whether a zeroed sector may have taken the tags code of a plain entry, or its lower half, and left the
+// rest valid. That can happen to one entry in 64. What is left of an address points to the unit of another message.
+func (e Ref) MayLackTags(index, fileBytes int64) bool {
+	if uint32(e.TagsCode) != 0 {
+		return false
+	}
+	const tagsCodeBytes = 8
+	inNext := (index*RefBytes%fileBytes + RefBytes) % commitlog.SectorBytes
+	return inNext > 0 && inNext <= tagsCodeBytes
+}
+
 // CheckUnreadable is the state of an entry whose bytes the log does not have. before is the entry in front of it.
 func CheckUnreadable(cl *commitlog.Log, e, before Ref) EntryState {
 	switch {

@@ -127,9 +127,10 @@ func (cq *Queue) findUnit(i, step int64) (pos int64, found bool) {
 		if !ok {
 			break
 		}
-		if i += step; queue.IsExtAddress(e.TagsCode) {
+		if queue.IsExtAddress(e.TagsCode) && !e.MayLackTags(i, cq.topic.table.o.MappedFileSizeConsumeQueue) {
 			return queue.ExtOffset(e.TagsCode), true
 		}
+		i += step
 	}
 	return -1, false
 }
