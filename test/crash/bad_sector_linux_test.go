@@ -139,6 +139,27 @@ func TestDiskRepairDiscardsOnlyTheMessageOnABadSector(t *testing.T) {
 	})
 }
 
+// A bad sector reads as zeros, as one that a crash has left unwritten does, but it is no sign that the log ends there.
+func TestDiskRepairKeepsTheUnconfirmedMessagesAfterABadSector(t *testing.T) {
+	eachAgingDisk(t, func(t *testing.T, d *agingDisk) {
+		a, p := newAcked(), d.start("flushDiskType=ASYNC_FLUSH flushIntervalCommitLog=600000")
+		require.Nil(t, a.sendUpTo(t, p, 20, 200))
+		require.Nil(t, a.sendUpTo(t, p, 1, 2*os.Getpagesize()))
+		require.Nil(t, a.sendUpTo(t, p, 20, 200))
+		p.kill()
+		d.spoil('x', d.logFile(0))
+		out := d.repair()
+
+		c := dialTool(t, d.start(""))
+		for q := range int32(queues) {
+			h := codec.PullMessageHeader{ConsumerGroup: []byte("g"), QueueID: q, SysFlag: codec.PullFlagSubscription,
+				Subscription: []byte("*")}
+			eachPulled(t, c.Conn, h, func(rec *codec.Record) { delete(a.at, string(rec.Body)) })
+		}
+		require.Equal(t, 1, a.count(), "lost messages; the repair said:\n%s", out)
+	})
+}
+
 func TestDiskRepairClearsABadSectorBesideTheRecords(t *testing.T) {
 	for file, name := range []string{"in the padding of a file", "after the end of the log"} {
 		t.Run(name, func(t *testing.T) {

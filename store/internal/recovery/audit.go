@@ -204,7 +204,8 @@ type tailRule struct {
 
 // measureUnconfirmed is measure behind what is known to have been durable; nil if the log ends here. A crash leaves
 // sectors as they were before the write, that is, ending in zeros. So bad bytes are damage if an intact record follows
-// and either no such sector explains them or that record is known to have been flushed.
+// and either no such sector explains them or that record is known to have been flushed. The zeros that stand for
+// an unreadable sector explain nothing.
 func (a *Audit) measureUnconfirmed(limit int64, cause error) *logDamage {
 	p, t := a.end, a.tail
 	if t.exact && t.clean || !a.dataFollows(p) || a.lastInLog(p) {
@@ -227,7 +228,7 @@ func (a *Audit) measureUnconfirmed(limit int64, cause error) *logDamage {
 	older := !recmark.Of(&next).IsCopy() && next.StoreTimestamp < t.flushedMillis
 	// With SYNC_FLUSH only flushed records get queue entries.
 	flushed := t.clean || !t.exact && older || d.vouched && a.o.SyncFlush
-	if flushed || !a.looksTorn(d.Range) {
+	if flushed || d.unreadable || !a.looksTorn(d.Range) {
 		return d
 	}
 	return nil
