@@ -1,7 +1,10 @@
 package store
 
 import (
+	"bytes"
+	"errors"
 	"fmt"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -9,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"skylark/codec"
+	"skylark/internal/testkit/errorfs"
 	"skylark/internal/vfs"
 	"skylark/store/internal/commitlog"
 	"skylark/store/internal/mapped"
@@ -77,4 +81,62 @@ func TestZeroedSectorOfAQueueGivesNoEntryTheUnitOfAnother(t *testing.T) {
 			})
 		})
 	}
+}
+
+// lastBitSet is a filter whose bit is in the last byte of a bit map.
+type lastBitSet struct{ onlyTag }
+
+func (lastBitSet) MatchProperties([]byte) bool { return true }
+func (lastBitSet) MatchUnit(_ int64, bitMap []byte) bool {
+	return len(bitMap) == 0 || bitMap[len(bitMap)-1] != 0
+}
+
+// A page can begin inside a bit map. Zeros there would leave a valid unit that matches no filter.
+func TestClearingABadPageOfUnitsHidesNoMessage(t *testing.T) {
+	const count = 200
+	units := func(o *Options) {
+		o.EnableConsumeQueueExt, o.MappedFileSizeConsumeQueueExt = true, 4*vfs.PageSize
+		o.CalcFilterBitMap = func(dst, _, _ []byte) []byte { return append(dst, bytes.Repeat([]byte{1}, 30)...) }
+	}
+	synctest.Test(t, func(t *testing.T) {
+		fs, k := vfs.NewMem(), specimenQueues[0]
+		load := func(s *MessageStore) {
+			for range count {
+				m := testMessage(k.Topic, k.QueueID, "body")
+				m.Properties = []byte("TAGS\x01t\x02")
+				mustPut(t, s, m)
+			}
+			awaitDispatch(t, s)
+		}
+		s := new(quorum).start(t, fs, units)
+		load(s)
+		closeStore(t, s)
+
+		file := k.Dir("/store/consumequeue_ext") + "/" + mapped.OffsetFileName(0)
+		o, _ := damageOptions(errorfs.Wrap(fs, errorfs.Func(func(op errorfs.Op) error {
+			if op.Kind == errorfs.OpRead && op.Path == file && op.Off < 2*vfs.PageSize && op.Off+op.N > vfs.PageSize {
+				return syscall.EIO
+			}
+			return nil
+		})))
+		units(&o)
+		s, err := lockStore(o)
+		require.NoError(t, err)
+		cleared, err := s.clearUnreadableQueues()
+		require.NoError(t, errors.Join(err, s.release()))
+		require.True(t, cleared)
+
+		s = new(quorum).start(t, fs, units)
+		load(s)
+		var res GetResult
+		found := 0
+		for at := QueueOffset(0); at < 2*count; at = res.NextOffset {
+			s.Get(&GetRequest{Topic: k.Topic, QueueID: k.QueueID, Offset: at, MaxMsgs: 32, AllowCold: true,
+				Filter: lastBitSet{"t"}}, &res)
+			found += res.Count
+			res.Messages.Release()
+			require.Greater(t, res.NextOffset, at)
+		}
+		require.Equal(t, 2*count, found)
+	})
 }

@@ -75,7 +75,9 @@ func (d *agingDisk) load(p *process) *acked {
 	return a
 }
 
-func (d *agingDisk) logFile(i int) string { return fmt.Sprintf("%s/commitlog/%020d", d.store, i*logFileBytes) }
+func (d *agingDisk) logFile(i int) string {
+	return fmt.Sprintf("%s/commitlog/%020d", d.store, i*logFileBytes)
+}
 
 func pageOf(letter byte) []byte { return bytes.Repeat([]byte{letter}, os.Getpagesize()) }
 
@@ -237,4 +239,21 @@ func TestDiskWithABadSectorInAQueueLosesNoEntry(t *testing.T) {
 			})
 		}
 	}
+}
+
+// The broker has the file of units mapped when it meets the bad page, at which it is to add those of the rebuilt entries.
+func TestDiskWithBadSectorsAtTheEndsOfAQueueAndItsUnitsLosesNoEntry(t *testing.T) {
+	const entries, settings = 1500, "mappedFileSizeConsumeQueue=600000 enableConsumeQueueExt=true"
+	page := os.Getpagesize()
+	eachAgingDisk(t, func(t *testing.T, d *agingDisk) {
+		a, p := newAcked(), d.start(settings)
+		require.Nil(t, a.sendUpTo(t, p, entries*queues, 20))
+		p.stop(t)
+		for _, dir := range []string{"consumequeue", "consumequeue_ext"} { // a unit without a bit map has 20 bytes too
+			d.spoilAt(fmt.Sprintf("%s/%s/%s/0/%020d", d.store, dir, topicName, 0), entries*20/page*page)
+		}
+		p = d.start(settings)
+		require.Nil(t, a.sendUpTo(t, p, 100, 20))
+		a.requireAll(t, p)
+	})
 }

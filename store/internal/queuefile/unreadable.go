@@ -11,7 +11,7 @@ import (
 // A page that the disk cannot read can neither be mapped nor written in part. So it is overwritten whole with zeros, which
 // are ordinary damage: the entries are then rebuilt from the log.
 
-// ClearUnreadable reads all files, and reports whether it has overwritten a page.
+// ClearUnreadable reads all files, and reports whether it has overwritten a page or removed a file of units.
 func (b *Files) ClearUnreadable() (cleared bool, err error) {
 	for part := range b.roots {
 		keys, listErr := b.List(queue.Part(part))
@@ -44,6 +44,9 @@ func (b *Files) clearUnreadable(file segment) (cleared bool, err error) {
 	pages := files.UnreadablePages()
 	b.o.Log.Error("the disk cannot read part of a queue file; the log has its entries", "file", b.path(file),
 		"pages", len(pages))
+	if file.Part == queue.Units { // zeros in a bit map would hide its message, whereas a missing unit is made up for
+		return true, b.remove(b.path(file))
+	}
 	return true, mapped.EditFile(b.fs, b.path(file), func(f vfs.File) error {
 		for _, page := range pages {
 			if err := mapped.WriteZeros(f, page.From-file.from, page.Len()); err != nil {
