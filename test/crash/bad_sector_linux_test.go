@@ -217,7 +217,7 @@ func TestDiskWithABadSectorInAQueueLosesNoEntry(t *testing.T) {
 	page := os.Getpagesize()
 	for name, at := range map[string]int{"first": 0, "middle": 2 * page, "last": entries * 20 / page * page} {
 		for _, offline := range []bool{false, true} {
-			t.Run(fmt.Sprint(name, " page, offline ", offline), func(t *testing.T) {
+			t.Run(fmt.Sprint(name, " page offline ", offline), func(t *testing.T) {
 				eachAgingDisk(t, func(t *testing.T, d *agingDisk) {
 					a, p := newAcked(), d.start(largeQueueFiles)
 					c := dialTool(t, p)
