@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"slices"
 	"strconv"
 	"sync"
 	"testing"
@@ -223,6 +224,10 @@ func (g *testGroup) awaitMaster(m *testMember, slaves ...*testMember) {
 	g.await("the master", func() bool { return m.Serves() == nil && m.Ready() == nil })
 	for _, s := range slaves {
 		g.await("a slave", func() bool { return s.master() == m.addr && s.Ready() == nil && s.o.State.Status().Complete })
+		// A slave is ready by what it last heard from the controllers, which may be from before the election.
+		g.await("the SyncStateSet", func() bool {
+			return m.controlled == nil || slices.Contains(m.Replicas().Role.SyncStateSet, s.Replicas().ID)
+		})
 	}
 }
 
