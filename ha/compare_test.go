@@ -92,21 +92,7 @@ func TestCompareKeepsARecordThatIsDamagedAtTheStartOfTheMastersLog(t *testing.T)
 	for s.MaxPhyOffset() < second+2000 {
 		fill(t, s.MessageStore, 10, "a")
 	}
-	compare := func(change func(master []byte)) (cut bool) {
-		master, log := []byte(logBytes(s.MessageStore, second)), &uncutLog{FollowLog: s}
-		change(master)
-		f := newFollower(log, quietLog)
-		from, err := f.begin(0, &Range{second, s.MaxPhyOffset()})
-		require.NoError(t, err)
-		require.Equal(t, second, from)
-		err = f.take(master)
-		require.Equal(t, log.cut, err != nil)
-		return log.cut
-	}
-	require.False(t, compare(func(b []byte) { clear(b[:512]) }))
-	require.False(t, compare(func(b []byte) { b[89]++ }))
-	const storeTimestampEnd = 63
-	require.True(t, compare(func(b []byte) { b[storeTimestampEnd]++ }), "another message")
+	requireOnlyAnotherFirstMessageCuts(t, s.MessageStore, second, 0, second)
 }
 
 // The comparison begins behind the record's head, which alone tells another message from a damaged copy.
@@ -139,12 +125,17 @@ func TestCompareKeepsARecordThatIsDamagedAtTheStartOfTheFirstEpoch(t *testing.T)
 	fill(t, s.MessageStore, 10, "a")
 	first := s.MaxPhyOffset()
 	fill(t, s.MessageStore, 10, "b")
+	requireOnlyAnotherFirstMessageCuts(t, s.MessageStore, first, first, 0)
+}
+
+// requireOnlyAnotherFirstMessageCuts changes the master's record at first, where the comparison must begin.
+func requireOnlyAnotherFirstMessageCuts(t *testing.T, s *store.MessageStore, first, floor, masterFrom store.PhyOffset) {
 	compare := func(change func(master []byte)) (cut bool) {
-		master, log := []byte(logBytes(s.MessageStore, first)), &uncutLog{FollowLog: s}
+		master, log := []byte(logBytes(s, first)), &uncutLog{FollowLog: s}
 		change(master)
 		f := newFollower(log, quietLog)
-		f.floor = first
-		from, err := f.begin(0, &Range{0, s.MaxPhyOffset()})
+		f.floor = floor
+		from, err := f.begin(0, &Range{masterFrom, s.MaxPhyOffset()})
 		require.NoError(t, err)
 		require.Equal(t, first, from)
 		err = f.take(master)

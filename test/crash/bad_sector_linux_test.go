@@ -123,21 +123,25 @@ func (d *agingDisk) repair() string {
 	return string(out)
 }
 
+func (d *agingDisk) requireRepairLosesOnlyTheLargeMessage(a *acked) {
+	d.spoil('x', d.logFile(0))
+	out := d.repair()
+
+	c := dialTool(d.t, d.start(""))
+	for q := range int32(queues) {
+		h := codec.PullMessageHeader{ConsumerGroup: []byte("g"), QueueID: q, SysFlag: codec.PullFlagSubscription,
+			Subscription: []byte("*")}
+		eachPulled(d.t, c.Conn, h, func(rec *codec.Record) { delete(a.at, string(rec.Body)) })
+	}
+	require.Equal(d.t, 1, a.count(), "lost messages; the repair said:\n%s", out)
+}
+
 func TestDiskRepairDiscardsOnlyTheMessageOnABadSector(t *testing.T) {
 	eachAgingDisk(t, func(t *testing.T, d *agingDisk) {
 		p := d.start("")
 		a := d.load(p)
 		p.stop(t)
-		d.spoil('x', d.logFile(0))
-		out := d.repair()
-
-		c := dialTool(t, d.start(""))
-		for q := range int32(queues) {
-			h := codec.PullMessageHeader{ConsumerGroup: []byte("g"), QueueID: q, SysFlag: codec.PullFlagSubscription,
-				Subscription: []byte("*")}
-			eachPulled(t, c.Conn, h, func(rec *codec.Record) { delete(a.at, string(rec.Body)) })
-		}
-		require.Equal(t, 1, a.count(), "lost messages; the repair said:\n%s", out)
+		d.requireRepairLosesOnlyTheLargeMessage(a)
 	})
 }
 
@@ -149,16 +153,7 @@ func TestDiskRepairKeepsTheUnconfirmedMessagesAfterABadSector(t *testing.T) {
 		require.Nil(t, a.sendUpTo(t, p, 1, 2*os.Getpagesize()))
 		require.Nil(t, a.sendUpTo(t, p, 20, 200))
 		p.kill()
-		d.spoil('x', d.logFile(0))
-		out := d.repair()
-
-		c := dialTool(t, d.start(""))
-		for q := range int32(queues) {
-			h := codec.PullMessageHeader{ConsumerGroup: []byte("g"), QueueID: q, SysFlag: codec.PullFlagSubscription,
-				Subscription: []byte("*")}
-			eachPulled(t, c.Conn, h, func(rec *codec.Record) { delete(a.at, string(rec.Body)) })
-		}
-		require.Equal(t, 1, a.count(), "lost messages; the repair said:\n%s", out)
+		d.requireRepairLosesOnlyTheLargeMessage(a)
 	})
 }
 
