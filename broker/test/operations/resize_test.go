@@ -63,6 +63,7 @@ func twoBrokers(t *testing.T, conf string, test func(*fleet)) {
 		f := newFleet(t, network, dial)
 		s := Setup{Virtual: true, Network: network, FS: vfs.NewMem(), Namesrv: dial, Conf: fleetConf + conf}
 		f.setup, f.a = s, Start(t, s)
+		synctest.Wait() // broker-b finds broker-a listed, and so has no question left for it
 		s.FS, s.Conf = vfs.NewMem(), s.Conf+"brokerName=broker-b\n"
 		f.b = Start(t, s)
 		f.a.CreateTopic("T", 1, 6)
