@@ -35,6 +35,10 @@ func (l *uncutLog) ReadLog(from store.PhyOffset, n int) (zerocopy.Segment, bool)
 	return seg, ok
 }
 
+// restamp changes the last byte of a record's store timestamp, but never to zero. These records have no store host, so a zero
+// there would look like the start of a zeroed page.
+func restamp(record []byte) { record[63] = record[63]%255 + 1 }
+
 func TestCompareTellsDamageFromDivergence(t *testing.T) {
 	s := newGroup(t, Live{}).master("/s")
 	defer s.stop(t)
@@ -71,9 +75,8 @@ func TestCompareTellsDamageFromDivergence(t *testing.T) {
 	for i := range 2 * second {
 		f(false, func(b []byte) { clear(b[second+i:][:512]) })
 	}
-	const storeTimestampEnd = 63
-	f(true, func(b []byte) { b[second+storeTimestampEnd]++ }) // the same message, sent again
-	f(true, func(b []byte) { b[89]++; b[second+storeTimestampEnd]++ })
+	f(true, func(b []byte) { restamp(b[second:]) }) // the same message, sent again
+	f(true, func(b []byte) { b[89]++; restamp(b[second:]) })
 
 	unreadable := badmap.New(t, 4096)
 	require.ErrorIs(t, compare(&uncutLog{FollowLog: s, unreadable: unreadable}, own, 100), vfs.ErrFault)
@@ -103,9 +106,8 @@ func TestCompareFindsAnotherMessageInALongRecordAtTheStartOfAFile(t *testing.T) 
 	for s.MaxPhyOffset() <= second {
 		require.Equal(t, store.PutOK, s.Put(&codec.Message{Topic: "T", Body: body}).Status)
 	}
-	const storeTimestampEnd = 63
 	theirs := []byte(logBytes(s.MessageStore, 0))
-	theirs[second+storeTimestampEnd]++
+	restamp(theirs[second:])
 	copy(theirs[second:], bytes.Replace(theirs[second:], body, bytes.ToUpper(body), 1))
 	log := &uncutLog{FollowLog: s}
 	f := newFollower(log, quietLog)
@@ -144,6 +146,5 @@ func requireOnlyAnotherFirstMessageCuts(t *testing.T, s *store.MessageStore, fir
 	}
 	require.False(t, compare(func(b []byte) { clear(b[:512]) }))
 	require.False(t, compare(func(b []byte) { b[89]++ }))
-	const storeTimestampEnd = 63
-	require.True(t, compare(func(b []byte) { b[storeTimestampEnd]++ }), "another message")
+	require.True(t, compare(restamp), "another message")
 }
