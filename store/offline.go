@@ -73,9 +73,13 @@ func (t *Offline) inspect(s *MessageStore) (*recovery.Inspection, *Report, error
 	}
 	segments, err := archive.Audit(s.o)
 	for _, d := range segments {
+		cause := "a checksum fails"
+		if d.Unreadable {
+			cause = "the disk cannot read part of it"
+		}
 		report.Findings = append(report.Findings, Finding{Kind: DamagedSegment, File: d.File, Topic: d.Place.Topic,
 			QueueID: d.Place.QueueID, QueueOffset: QueueOffset(d.Place.Offset), Count: d.Place.Count,
-			Detail: "a checksum fails, so some of these messages may be lost", Repair: "keep its intact records"})
+			Detail: cause + ", so some of these messages may be lost", Repair: "keep its intact records"})
 	}
 	if err == nil && t.Others != nil {
 		report.Findings = append(report.Findings, t.Others.Check()...)

@@ -45,6 +45,7 @@ type memData struct {
 	durableSize int64
 	lowSize     int64
 	unwritten   map[int64]*memPage // pages as they were when their write-back failed, see FailSyncs
+	spoiled     []int64            // positions in the pages that cannot be read, see Spoil
 
 	mapped map[int64]int // live mappings by size
 }

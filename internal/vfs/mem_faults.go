@@ -75,18 +75,43 @@ func (d *memData) copyDurable(to *memData) {
 	to.unwritten = maps.Clone(d.unwritten)
 }
 
+func (m *MemFS) dataOf(name string) (*memData, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	node, err := m.lookup(name)
+	if err != nil {
+		return nil, err
+	} else if node.isDir() {
+		return nil, syscall.EISDIR
+	}
+	return node.data, nil
+}
+
+// Spoil has each ReadAt that touches the pages at some positions of a file fail with EIO, as bad sectors would. It replaces
+// the last call for that file. Mappings and clones do not have the fault.
+func (m *MemFS) Spoil(name string, positions ...int64) error {
+	d, err := m.dataOf(name)
+	if err != nil {
+		return memError("spoil", name, err)
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.spoiled = positions
+	return nil
+}
+
+func (d *memData) spoiledIn(off, end int64) bool {
+	d.mu.RLock()
+	defer d.mu.RUnlock()
+	return slices.ContainsFunc(d.spoiled, func(at int64) bool { return at >= off-off%PageSize && at < roundUp(end) })
+}
+
 // Corrupt lets change edit up to n bytes of a file, in the cache and on the disk, as a failing medium would.
 func (m *MemFS) Corrupt(name string, off, n int64, change func(b []byte)) error {
-	m.mu.Lock()
-	node, err := m.lookup(name)
-	m.mu.Unlock()
-	if err == nil && node.isDir() {
-		err = syscall.EISDIR
-	}
+	d, err := m.dataOf(name)
 	if err != nil {
 		return memError("corrupt", name, err)
 	}
-	d := node.data
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if n = min(n, d.size-off); off < 0 || n <= 0 {

@@ -35,6 +35,9 @@ func (f *memFile) ReadAt(p []byte, off int64) (int, error) {
 	if err := f.usable("read", false); err != nil {
 		return 0, err
 	}
+	if f.node.data.spoiledIn(off, off+int64(len(p))) {
+		return 0, memError("read", f.name, syscall.EIO)
+	}
 	return f.node.data.readAt(p, off) // io.EOF bare, as package os
 }
 

@@ -4,9 +4,11 @@ package crash
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -123,8 +125,8 @@ func (d *agingDisk) repair() string {
 	return string(out)
 }
 
-func (d *agingDisk) requireRepairLosesOnlyTheLargeMessage(a *acked) {
-	d.spoil('x', d.logFile(0))
+func (d *agingDisk) requireRepairLosesOnlyTheLargeMessage(a *acked, file string) {
+	d.spoil('x', file)
 	out := d.repair()
 
 	c := dialTool(d.t, d.start(""))
@@ -141,7 +143,7 @@ func TestDiskRepairDiscardsOnlyTheMessageOnABadSector(t *testing.T) {
 		p := d.start("")
 		a := d.load(p)
 		p.stop(t)
-		d.requireRepairLosesOnlyTheLargeMessage(a)
+		d.requireRepairLosesOnlyTheLargeMessage(a, d.logFile(0))
 	})
 }
 
@@ -153,7 +155,7 @@ func TestDiskRepairKeepsTheUnconfirmedMessagesAfterABadSector(t *testing.T) {
 		require.Nil(t, a.sendUpTo(t, p, 1, 2*os.Getpagesize()))
 		require.Nil(t, a.sendUpTo(t, p, 20, 200))
 		p.kill()
-		d.requireRepairLosesOnlyTheLargeMessage(a)
+		d.requireRepairLosesOnlyTheLargeMessage(a, d.logFile(0))
 	})
 }
 
@@ -203,6 +205,26 @@ func TestDiskWithABadSectorIsMendedFromAReplica(t *testing.T) {
 		d.spoil('x', d.logFile(0))
 		master, _ = startBoth()
 		a.requireAll(t, master)
+	})
+}
+
+func TestDiskRepairDiscardsOnlyTheArchivedMessageOnABadSector(t *testing.T) {
+	eachAgingDisk(t, func(t *testing.T, d *agingDisk) {
+		p := d.start("")
+		c := dialTool(t, p)
+		c.must(codec.ReqUpdateAndCreateTopic, &codec.CreateTopicRequestHeader{Topic: topicName, ReadQueueNums: queues,
+			WriteQueueNums: queues, Perm: 6, TopicFilterType: "SINGLE_TAG", Attributes: "+reserve.time=100"}, nil)
+		a := newAcked()
+		require.Nil(t, a.sendUpTo(t, p, 1, 2*os.Getpagesize()))
+		require.Nil(t, a.sendUpTo(t, p, 5000, 2000))
+		rig.New(t, client.Options{}).Await("the first log file has expired", func() bool {
+			c.must(codec.ReqDeleteExpiredCommitLog, nil, nil)
+			return errors.Is(os.Chtimes(d.logFile(0), time.Time{}, time.Unix(1, 0)), os.ErrNotExist)
+		})
+		p.stop(t)
+		segments, err := filepath.Glob(d.store + "/compacted/" + topicName + "/0/*.seg")
+		require.NoError(t, err)
+		d.requireRepairLosesOnlyTheLargeMessage(a, segments[0])
 	})
 }
 

@@ -119,6 +119,7 @@ type Archive struct {
 	failure           atomic.Pointer[error]
 	secured, prepared atomic.Pointer[securedLog] // the last results for Secure and for Backfill.Prepare
 	damagedSegments   sync.Map                   // those in which a read has met damage
+	unreadable        sync.Map                   // the local ones for which the disk has answered EIO
 	verified          sync.Map                   // the segments that were read whole since secure last succeeded
 	written, damaged  atomic.Int64
 	offsetSums        offsetSums
@@ -407,6 +408,7 @@ func (a *Archive) remove(k base.QueueKey, drop func(s *segment, visible bool) bo
 	taken := a.catalog.take(k, drop)
 	for i, s := range taken {
 		a.damagedSegments.Delete(*s)
+		a.unreadable.Delete(*s)
 		if err := a.o.Bucket.Delete(a.ctx, s.name()); err != nil {
 			a.uncertain.add(s)
 			a.catalog.add(taken[i+1:]...)

@@ -6,20 +6,21 @@ import (
 	"slices"
 
 	"skylark/internal/objstore"
-	"skylark/internal/vfs"
 	"skylark/store/internal/base"
+	"skylark/store/internal/mapped"
 	"skylark/store/internal/record"
 )
 
 // CompactedDir is where a store keeps the segments of compacted topics.
 const CompactedDir = "compacted"
 
-// Damage is a compacted segment that fails a checksum.
+// Damage is a compacted segment that fails a checksum, or that the disk cannot read in full.
 type Damage struct {
 	File string
 	// Place is the offsets that the segment answers for.
-	Place   record.Place
-	segment *segment
+	Place      record.Place
+	Unreadable bool
+	segment    *segment
 }
 
 // Audit reads all compacted segments of a stopped store. It writes nothing.
@@ -39,9 +40,10 @@ func Audit(o *base.Settings) (found []Damage, err error) {
 			}
 		} else if err == nil && s != nil {
 			var object []byte
-			object, err = vfs.ReadFile(o.FS, file)
-			if s.stored = int64(len(object)); !s.intact(object) {
-				found = append(found, Damage{file, record.Place{QueueKey: s.QueueKey, Offset: s.first, Count: s.next - s.first}, s})
+			d := Damage{File: file, Place: record.Place{QueueKey: s.QueueKey, Offset: s.first, Count: s.next - s.first}, segment: s}
+			object, d.Unreadable, err = mapped.SalvageFile(o.FS, file)
+			if s.stored = int64(len(object)); d.Unreadable || !s.intact(object) {
+				found = append(found, d)
 			}
 		}
 		if err != nil {
@@ -66,14 +68,15 @@ func (s *segment) intact(object []byte) bool {
 func (d Damage) Repair(o *base.Settings, keepDir string) error {
 	ctx, old := context.Background(), d.segment
 	bucket := objstore.Dir{FS: o.FS, Root: path.Join(o.RootDir, CompactedDir)}
-	object, err := vfs.ReadFile(o.FS, d.File)
+	kept := objstore.Dir{FS: o.FS, Root: path.Join(keepDir, CompactedDir)}
+	object, _, err := mapped.SalvageFile(o.FS, d.File)
 	if err == nil {
-		err = objstore.Dir{FS: o.FS, Root: keepDir}.Put(ctx, path.Join(CompactedDir, old.name()), object)
+		err = kept.Put(ctx, old.name(), object)
 	}
 	if err != nil {
 		return err
 	}
-	a := Archive{o: Options{Bucket: bucket, KeyTableBytes: 1}, local: Local{Settings: o}, ctx: ctx}
+	a := Archive{o: Options{Bucket: kept, KeyTableBytes: 1}, local: Local{Settings: o}, ctx: ctx}
 	var b builder
 	b.reset(old.QueueKey, old.first)
 	err = a.each(span{base.Range{From: old.first, To: old.next}, old}, func(r Record) { b.add(r, record.PhyOffset(r.Bytes)) })

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"skylark/store/internal/base"
@@ -201,6 +202,9 @@ func (a *Archive) readRange(ctx context.Context, s *segment, from, n int64) ([]b
 		if err := a.o.Bucket.ReadAt(ctx, s.name(), b[:n], from); err != nil {
 			if errors.Is(err, io.EOF) {
 				a.outdated.Store(true) // it has shrunk
+			}
+			if errors.Is(err, syscall.EIO) && a.compacts() {
+				a.noteUnreadable(s)
 			}
 			if errors.Is(err, fs.ErrNotExist) && a.catalog.find(s) == nil {
 				err = fmt.Errorf("%w: %w", errReplaced, err)

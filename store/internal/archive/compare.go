@@ -216,6 +216,8 @@ type Want struct {
 	mergeEnd int64
 	after    *segment // must be merged first
 	unproven bool     // see Offer
+	// forUnreadable means that the segment only replaces what the disk cannot read.
+	forUnreadable bool
 }
 
 // Segment is the name of the object.
@@ -246,11 +248,14 @@ func (a *Archive) planQueue(k base.QueueKey, l *Listing) []Want {
 		return nil
 	}
 	front, floor, now := a.Front(cq), a.local.Floor(cq), a.now()
-	var needed, others []Want
+	var mending, needed, others []Want
 	for _, sp := range l.queues[k] {
 		if sp.To = min(sp.To, front); max(sp.From, floor) >= sp.To || sp.endPhy <= a.catalog.deletedBefore(k.Topic) ||
 			sp.expired(p, now) {
 			continue
+		}
+		if len(a.unreadableIn(sp)) > 0 {
+			mending = append(mending, Want{part: sp, forUnreadable: true})
 		}
 		visible := base.Range{From: max(sp.From, floor), To: sp.To}
 		hollow := func(s *segment) bool { return p.Whole && s.hollowBeside(sp.segment) }
@@ -274,12 +279,12 @@ func (a *Archive) planQueue(k base.QueueKey, l *Listing) []Want {
 		}
 	}
 	if len(needed) == 0 && !a.unverified() {
-		return a.planMerge(k, l)
+		return append(mending, a.planMerge(k, l)...) // a merge reads the segments
 	}
 	for i := range needed {
 		needed[i].unproven = l.unproven[k]
 	}
-	return append(others, needed...)
+	return slices.Concat(others, needed, mending)
 }
 
 // tierHas reports whether the tier serves offsets, which a replica without its settings may have archived locally too.

@@ -21,8 +21,13 @@ func (f *Backfill) Take(w Want, object []byte, salvage bool) error {
 	if sp.endPhy > int64(a.local.Dispatched()) || sp.To > a.frontOf(sp.QueueKey) {
 		return fmt.Errorf("store: the log has not reached segment %s", sp.name())
 	}
-	if w.mergeEnd > 0 {
+	switch {
+	case w.mergeEnd > 0:
 		return a.merge(w, object, intact)
+	case w.forUnreadable && intact:
+		return a.replaceUnreadable(sp, object)
+	case w.forUnreadable:
+		return nil
 	}
 	parts := []base.Range{sp.Range}
 	mayHide := w.unproven && !sp.full()

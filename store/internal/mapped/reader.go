@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"path"
 	"slices"
 	"strconv"
@@ -239,6 +240,23 @@ func EditFile(fs vfs.FS, name string, change func(f vfs.File) error) error {
 	}
 	_ = fs.Chtimes(name, info.ModTime()) // only the owner may; the file then expires later
 	return errors.Join(err, f.Close())
+}
+
+// SalvageFile reads a whole file, with zeros for the pages that the disk cannot read. It reports whether there were any.
+func SalvageFile(fs vfs.FS, name string) (b []byte, unreadable bool, err error) {
+	file, err := fs.Open(name)
+	if err != nil {
+		return nil, false, err
+	}
+	alone := FileSet{FileSize: math.MaxInt64, Salvage: true, open: file}
+	defer alone.Close()
+	info, err := file.Stat()
+	if err != nil {
+		return nil, false, err
+	}
+	b = make([]byte, info.Size())
+	err = alone.Read(b, 0)
+	return b, len(alone.Unreadable) > 0, err
 }
 
 // UsedBytes is the length of a file without its trailing zeros.

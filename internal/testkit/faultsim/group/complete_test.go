@@ -286,19 +286,36 @@ func TestDamagedSegmentIsTakenFromAnotherMember(t *testing.T) {
 		for name := range a.want {
 			sure(0, copier.disk.Remove(copier.segments(name)[2]))
 		}
-		for _, m := range a.brokers {
-			a.makeMaster(m)
-			for name, want := range a.want { // a consumer may have to wait, and must skip nothing
-				next := slot{topic: name}
-				a.expectAll(want, func() []delivery {
-					got := a.readQueue(m, consumers, next)
-					if len(got) > 0 {
-						next.offset = got[len(got)-1].at.offset + 1
-					}
-					return got
-				})
+		a.expectAfterWaits()
+	})
+}
+
+// expectAfterWaits makes each member the master. Its consumers may have to wait, and must skip nothing.
+func (a *archives) expectAfterWaits() {
+	for _, m := range a.brokers {
+		a.makeMaster(m)
+		for name, want := range a.want {
+			next := slot{topic: name}
+			a.expectAll(want, func() []delivery {
+				got := a.readQueue(m, consumers, next)
+				if len(got) > 0 {
+					next.offset = got[len(got)-1].at.offset + 1
+				}
+				return got
+			})
+		}
+	}
+}
+
+func TestUnreadableSegmentIsTakenFromAnotherMember(t *testing.T) {
+	withArchives(t, majority+syncFlush+guarded, func(a *archives, _ *machine) {
+		elapse(10 * time.Minute) // every member compacts, and empties its cache
+		for i, m := range a.brokers {
+			for name := range a.want {
+				sure(0, m.disk.Spoil(m.segments(name)[i/2], 0)) // only the last member has the first segment left
 			}
 		}
+		a.expectAfterWaits()
 	})
 }
 

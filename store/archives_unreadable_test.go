@@ -1,0 +1,107 @@
+package store
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"skylark/internal/vfs"
+)
+
+// replicaWithBadSector has copied the archive of master, and has failed to read the first segment of T since.
+func replicaWithBadSector(master archived, policy func(*Options, *testBucket)) (s archived, heal func()) {
+	t, disk := master.t, vfs.NewMem()
+	s = lateReplica(master, disk, policy)
+	s.takeAll(master)
+	require.NoError(t, s.Backfill().Close(s.Backfill().Gap()))
+	file := s.segments("T")[0]
+	require.NoError(t, disk.Spoil(file, 0))
+	s.wait(10 * time.Minute) // empties the cache
+	require.Equal(t, GetUnavailable, s.get("T", 0).Status)
+	return s, func() { require.NoError(t, disk.Spoil(file)) }
+}
+
+func (s archived) takeAll(source archived) {
+	for _, w := range s.wantsOf(source) {
+		require.NoError(s.t, s.take(source, w, false))
+	}
+}
+
+// eachPolicy gives a test a master with archived messages, which it keeps whole or compacts.
+func eachPolicy(t *testing.T, test func(master archived, values []string, policy func(*Options, *testBucket))) {
+	compacted := func(o *Options, _ *testBucket) {
+		o.Compaction.Policy = func(topic string) ArchivePolicy { return ArchivePolicy{Known: true, Selected: topic == "T"} }
+	}
+	for name, policy := range map[string]func(*Options, *testBucket){"whole": keepingAll, "compacted": compacted} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				master := openArchived(t, vfs.NewMem(), "/s", compacting, policy)
+				values := master.fill("T", "t", 30)
+				require.True(t, master.expire())
+				master.wait(time.Minute)
+				test(master, values, policy)
+			})
+		})
+	}
+}
+
+func TestUnreadableSegmentIsCopiedFromAnotherReplica(t *testing.T) {
+	eachPolicy(t, func(master archived, values []string, policy func(*Options, *testBucket)) {
+		s, _ := replicaWithBadSector(master, policy)
+		require.Len(s.t, s.wantsOf(master), 1)
+		s.takeAll(master)
+		s.requireValues("T", values)
+		require.Empty(s.t, s.wantsOf(master))
+	})
+}
+
+func TestPassingReadErrorLosesNoRecordToASalvagedCopy(t *testing.T) {
+	eachPolicy(t, func(master archived, values []string, policy func(*Options, *testBucket)) {
+		t, salvaged := master.t, lateReplica(master, vfs.NewMem(), policy)
+		damagedCopy := func(w ArchiveWant) []byte {
+			object, err := master.Backfill().ReadSegment(w.Segment(), 0, w.Size())
+			require.NoError(t, err)
+			object[150] ^= 1
+			return object
+		}
+		for _, w := range salvaged.wantsOf(master) {
+			require.NoError(t, salvaged.Backfill().Take(w, damagedCopy(w), true))
+		}
+		s, heal := replicaWithBadSector(master, policy)
+		w := s.wantsOf(master)[0]
+		require.NoError(t, s.Backfill().Take(w, damagedCopy(w), true))
+		require.Equal(t, GetUnavailable, s.get("T", 0).Status)
+		heal()
+		s.takeAll(salvaged)
+		s.requireValues("T", values)
+	})
+}
+
+func TestRepairKeepsTheRecordsBesideABadSectorOfASegment(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk, inStore := vfs.NewMem(), func(o *Options, b *testBucket) {
+			b.Root, o.Compaction.SegmentBytes = "/s/"+CompactedDir, 1<<20
+		}
+		s := openArchived(t, disk, "/s", compacting, keepingAll, inStore)
+		values := s.fill("T", "m", 40)
+		require.True(t, s.expire())
+		file, records, lost := s.segments("T")[0], s.requireValues("T", values), 0
+		for at := 0; at < vfs.PageSize; lost++ {
+			at += records[lost].TotalSize
+		}
+		require.NoError(t, s.Close())
+		require.NoError(t, disk.Spoil(file, 0))
+
+		report, err := (&Offline{Options: testOptions(disk, "/s")}).Repair(func(plan *Report) bool {
+			require.Len(t, plan.Findings, 1)
+			require.Equal(t, file, plan.Findings[0].File)
+			require.Contains(t, plan.Findings[0].Detail, "the disk cannot read")
+			return true
+		})
+		require.NoError(t, err)
+		require.Empty(t, report.Findings)
+		openArchived(t, disk, "/s", compacting, keepingAll, inStore).requireValues("T", values[lost:])
+	})
+}

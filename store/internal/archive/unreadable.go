@@ -1,0 +1,44 @@
+package archive
+
+import (
+	"slices"
+
+	"skylark/store/internal/base"
+)
+
+// A local segment that the disk cannot read may still be intact, since the error may pass. So reads fail there and skip
+// nothing, and only a copy that is known to have all its records replaces it. The next comparison with a replica finds that.
+
+func (a *Archive) noteUnreadable(s *segment) {
+	if _, known := a.unreadable.Swap(*s, nil); !known {
+		a.damaged.Add(1)
+		a.local.Log.Error("the disk cannot read a segment, and consumers wait", "segment", s.name())
+	}
+}
+
+// sameContent reports whether two objects have the same bytes.
+func (s *segment) sameContent(other *segment) bool {
+	twin := *other
+	twin.generation = s.generation
+	return twin.name() == s.name()
+}
+
+// unreadableIn returns the offsets of unreadable segments that an offered span can replace.
+func (a *Archive) unreadableIn(sp span) []base.Range {
+	parts := a.catalog.holes(sp.QueueKey, sp.Range, func(s *segment) bool {
+		_, unreadable := a.unreadable.Load(*s)
+		return unreadable && (s.sameContent(sp.segment) || sp.full() && s.compacted == 0 && a.o.Policy(sp.Topic).Whole)
+	})
+	return slices.DeleteFunc(parts, func(r base.Range) bool { return len(a.catalog.holes(sp.QueueKey, r, nil)) > 0 })
+}
+
+// replaceUnreadable takes an intact object. The caller holds work.
+func (a *Archive) replaceUnreadable(sp span, object []byte) error {
+	for _, r := range a.unreadableIn(sp) {
+		if err := a.putPart(sp.segment, object, r, true); err != nil {
+			return err
+		}
+		a.local.Log.Warn("an unreadable segment was copied from another replica", "segment", sp.name())
+	}
+	return a.remove(sp.QueueKey, func(_ *segment, visible bool) bool { return !visible })
+}
