@@ -35,8 +35,8 @@ func (l *uncutLog) ReadLog(from store.PhyOffset, n int) (zerocopy.Segment, bool)
 	return seg, ok
 }
 
-// restamp changes the last byte of a record's store timestamp, but never to zero. These records have no store host, so a zero
-// there would look like the start of a zeroed page.
+// restamp changes the last byte of a record's store timestamp, but never to zero. These records have no store host, so a
+// zero there would look like the start of a zeroed page.
 func restamp(record []byte) { record[63] = record[63]%255 + 1 }
 
 func TestCompareTellsDamageFromDivergence(t *testing.T) {
