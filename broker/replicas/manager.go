@@ -434,6 +434,7 @@ func (m *Manager) learn(v *View) {
 		m.vacant(v.Epoch)
 	case m.outdated(v):
 	case v.Epoch > known:
+		m.inSync = m.inSync && slices.Contains(v.SyncStateSet, m.id.ID)
 		m.target = Role{Master: self, Epoch: v.Epoch, MasterID: v.Master, MasterAddress: v.Address,
 			SyncStateSet: slices.Clone(v.SyncStateSet), SyncStateSetEpoch: v.SyncStateSetEpoch}
 		m.next = m.now

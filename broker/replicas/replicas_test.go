@@ -223,6 +223,28 @@ func TestFirstBrokers(t *testing.T) {
 	require.InDelta(t, 20, b.beats, 2, "every second to each controller")
 }
 
+func TestSlaveIsOutOfSyncAsSoonAsANewMasterIsAnnounced(t *testing.T) {
+	g := newGroup(t)
+	newNode(t, g, Options{}).run(time.Second)
+	b := newNode(t, g, Options{Address: "10.0.0.2:10911"})
+	g.view.SyncStateSet = []int64{1, 2, 3}
+	b.run(6 * time.Second)
+	require.True(t, b.m.inSync)
+
+	old := g.view
+	g.elect(3)
+	b.m.Notified(b.now, &g.view)
+	require.False(t, b.m.inSync)
+	g.view, old = old, g.view
+	b.run(6 * time.Second)
+	require.False(t, b.m.inSync, "an answer from before the election")
+
+	g.view = old
+	g.view.SyncStateSet = []int64{2, 3}
+	b.run(6 * time.Second)
+	require.True(t, b.m.inSync)
+}
+
 // A broker with a wrong controllerAddr starts, and never gets a role.
 func TestBrokerWithoutARoleSaysWhy(t *testing.T) {
 	f := func(cause string, spoil func(g *group)) {

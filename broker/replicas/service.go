@@ -100,7 +100,7 @@ type Status struct {
 	Leader string
 	Role   Role
 	Fenced bool
-	// InSync tells that the broker was in the SyncStateSet when it last asked the controllers.
+	// InSync tells that the broker was in the SyncStateSet when it last asked the controllers, and no election has removed it.
 	InSync bool
 	// Confirmed is when a controller last said that this broker is master.
 	Confirmed time.Time

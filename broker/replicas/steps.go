@@ -141,7 +141,9 @@ func (m *Manager) informed(id uint64, a *Answer) {
 	case codec.RespSuccess:
 		m.noteVoters(a)
 		m.learn(v)
-		m.inSync = slices.Contains(v.SyncStateSet, m.id.ID)
+		if v.Epoch >= max(m.role.Epoch, m.target.Epoch) {
+			m.inSync = slices.Contains(v.SyncStateSet, m.id.ID)
+		}
 		if v.Master == m.id.ID && v.Epoch == m.role.Epoch {
 			m.heard = m.now
 			m.found(id)
