@@ -105,3 +105,17 @@ func TestRepairKeepsTheRecordsBesideABadSectorOfASegment(t *testing.T) {
 		openArchived(t, disk, "/s", compacting, keepingAll, inStore).requireValues("T", values[lost:])
 	})
 }
+
+func TestUnreadableSegmentIsWrittenAgainFromTheLog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := vfs.NewMem()
+		s := openArchived(t, disk, "/s", compacting, keepingAll)
+		values := s.fill("T", "t", 10)
+		s.fill("Other", "o", 100)
+		require.NoError(t, s.Flush())
+		require.NoError(t, s.Backfill().Prepare(s.MaxPhyOffset(), false))
+		require.NoError(t, disk.Spoil(s.segments("T")[0], 0))
+		require.True(t, s.expire())
+		s.requireValues("T", values)
+	})
+}

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"skylark/store/internal/base"
@@ -203,7 +202,7 @@ func (a *Archive) readRange(ctx context.Context, s *segment, from, n int64) ([]b
 			if errors.Is(err, io.EOF) {
 				a.outdated.Store(true) // it has shrunk
 			}
-			if errors.Is(err, syscall.EIO) && a.compacts() {
+			if a.badSector(err) {
 				a.noteUnreadable(s)
 			}
 			if errors.Is(err, fs.ErrNotExist) && a.catalog.find(s) == nil {

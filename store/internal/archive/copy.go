@@ -206,7 +206,9 @@ func (a *Archive) secureQueue(cq queue.Queue, end int64, current bool) error {
 				at = sp.To
 				continue
 			}
-			if base.IgnoreNotExist(err) != nil {
+			if a.badSector(err) {
+				err = nil // no replica's copy is taken for offsets that the log still has
+			} else if base.IgnoreNotExist(err) != nil {
 				return err
 			}
 			if !current {

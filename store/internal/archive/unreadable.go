@@ -1,13 +1,17 @@
 package archive
 
 import (
+	"errors"
 	"slices"
+	"syscall"
 
 	"skylark/store/internal/base"
 )
 
 // A local segment that the disk cannot read may still be intact, since the error may pass. So reads fail there and skip
 // nothing, and only a copy that is known to have all its records replaces it. The next comparison with a replica finds that.
+
+func (a *Archive) badSector(err error) bool { return a.compacts() && errors.Is(err, syscall.EIO) }
 
 func (a *Archive) noteUnreadable(s *segment) {
 	if _, known := a.unreadable.Swap(*s, nil); !known {
