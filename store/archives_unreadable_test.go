@@ -1,6 +1,7 @@
 package store
 
 import (
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -117,5 +118,33 @@ func TestUnreadableSegmentIsWrittenAgainFromTheLog(t *testing.T) {
 		require.NoError(t, disk.Spoil(s.segments("T")[0], 0))
 		require.True(t, s.expire())
 		s.requireValues("T", values)
+	})
+}
+
+func TestRepairKeepsNoRecordWhosePropertiesAreOnABadSector(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk, inStore := vfs.NewMem(), func(o *Options, b *testBucket) {
+			b.Root, o.Compaction.SegmentBytes = "/s/"+CompactedDir, 1<<20
+		}
+		s := openArchived(t, disk, "/s", compacting, keepingAll, inStore)
+		values := s.fill("T", strings.Repeat("k", 600), 20)
+		require.True(t, s.expire())
+		file, records := s.segments("T")[0], s.requireValues("T", values)
+		require.NoError(t, s.Close())
+		page := vfs.PageSize
+		for page%records[0].TotalSize < records[0].TotalSize-len(records[0].Properties) {
+			page += vfs.PageSize
+		}
+		require.NoError(t, disk.Spoil(file, int64(page)))
+
+		_, err := (&Offline{Options: testOptions(disk, "/s")}).Repair(func(*Report) bool { return true })
+		require.NoError(t, err)
+		var kept []string
+		for i, at := 0, 0; i < len(records); i, at = i+1, at+records[i].TotalSize {
+			if at+records[i].TotalSize <= page || at >= page+vfs.PageSize {
+				kept = append(kept, values[i])
+			}
+		}
+		openArchived(t, disk, "/s", compacting, keepingAll, inStore).requireValues("T", kept)
 	})
 }

@@ -40,10 +40,11 @@ func Audit(o *base.Settings) (found []Damage, err error) {
 			}
 		} else if err == nil && s != nil {
 			var object []byte
-			d := Damage{File: file, Place: record.Place{QueueKey: s.QueueKey, Offset: s.first, Count: s.next - s.first}, segment: s}
-			object, d.Unreadable, err = mapped.SalvageFile(o.FS, file)
-			if s.stored = int64(len(object)); d.Unreadable || !s.intact(object) {
-				found = append(found, d)
+			var zeroed []base.Range
+			object, zeroed, err = mapped.SalvageFile(o.FS, file)
+			if s.stored = int64(len(object)); len(zeroed) > 0 || !s.intact(object) {
+				place := record.Place{QueueKey: s.QueueKey, Offset: s.first, Count: s.next - s.first}
+				found = append(found, Damage{file, place, len(zeroed) > 0, s})
 			}
 		}
 		if err != nil {
@@ -64,12 +65,24 @@ func (s *segment) intact(object []byte) bool {
 	})
 }
 
+// tornBy returns the offsets of the records that have properties in the zeroed parts of an object. No checksum shows that.
+func (s *segment) tornBy(zeroed []base.Range, object []byte) map[int64]bool {
+	torn := map[int64]bool{}
+	for r := range records(object, s.QueueKey, true) {
+		end := int64(cap(object) - cap(r.Bytes) + len(r.Bytes))
+		if n := int64(len(r.parsed().Properties)); n > 0 {
+			torn[r.Offset] = slices.ContainsFunc(zeroed, base.Range{From: end - n, To: end}.Overlaps)
+		}
+	}
+	return torn
+}
+
 // Repair copies the file into keepDir, and replaces it by one with its intact records.
 func (d Damage) Repair(o *base.Settings, keepDir string) error {
 	ctx, old := context.Background(), d.segment
 	bucket := objstore.Dir{FS: o.FS, Root: path.Join(o.RootDir, CompactedDir)}
 	kept := objstore.Dir{FS: o.FS, Root: path.Join(keepDir, CompactedDir)}
-	object, _, err := mapped.SalvageFile(o.FS, d.File)
+	object, zeroed, err := mapped.SalvageFile(o.FS, d.File)
 	if err == nil {
 		err = kept.Put(ctx, old.name(), object)
 	}
@@ -79,7 +92,12 @@ func (d Damage) Repair(o *base.Settings, keepDir string) error {
 	a := Archive{o: Options{Bucket: kept, KeyTableBytes: 1}, local: Local{Settings: o}, ctx: ctx}
 	var b builder
 	b.reset(old.QueueKey, old.first)
-	err = a.each(span{base.Range{From: old.first, To: old.next}, old}, func(r Record) { b.add(r, record.PhyOffset(r.Bytes)) })
+	torn := old.tornBy(zeroed, object)
+	err = a.each(span{base.Range{From: old.first, To: old.next}, old}, func(r Record) {
+		if !torn[r.Offset] {
+			b.add(r, record.PhyOffset(r.Bytes))
+		}
+	})
 	if err != nil {
 		return err
 	}

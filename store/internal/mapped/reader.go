@@ -242,21 +242,21 @@ func EditFile(fs vfs.FS, name string, change func(f vfs.File) error) error {
 	return errors.Join(err, f.Close())
 }
 
-// SalvageFile reads a whole file, with zeros for the pages that the disk cannot read. It reports whether there were any.
-func SalvageFile(fs vfs.FS, name string) (b []byte, unreadable bool, err error) {
+// SalvageFile reads a whole file, with zeros for the pages that the disk cannot read. It also returns those pages.
+func SalvageFile(fs vfs.FS, name string) (b []byte, unreadable []base.Range, err error) {
 	file, err := fs.Open(name)
 	if err != nil {
-		return nil, false, err
+		return nil, nil, err
 	}
 	alone := FileSet{FileSize: math.MaxInt64, Salvage: true, open: file}
 	defer alone.Close()
 	info, err := file.Stat()
 	if err != nil {
-		return nil, false, err
+		return nil, nil, err
 	}
 	b = make([]byte, info.Size())
 	err = alone.Read(b, 0)
-	return b, len(alone.Unreadable) > 0, err
+	return b, alone.Unreadable, err
 }
 
 // UsedBytes is the length of a file without its trailing zeros.
