@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"skylark/client"
 	"skylark/codec"
 	"skylark/store"
 )
@@ -44,7 +45,10 @@ func (svc *Service) copyFrom(ctx context.Context, p *peer, gap store.LogGap, sal
 		if !svc.o.Store.CanLead() { // the rest of the disk is for the log
 			return cmp.Or(writing.Wait(), errNoRoom)
 		}
-		if err := cmp.Or(svc.download(ctx, p.addr, w.Segment(), object), writing.Wait()); err != nil {
+		failed := svc.download(ctx, p.addr, w.Segment(), object)
+		if err := writing.Wait(); err == nil && client.IsResponse(failed, codec.RespQueryNotFound) && svc.fill.PutOff(w) {
+			continue
+		} else if err = cmp.Or(failed, err); err != nil {
 			return err
 		}
 		writing.Go(func() error {

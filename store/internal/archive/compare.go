@@ -218,6 +218,7 @@ type Want struct {
 	unproven bool     // see Offer
 	// forUnreadable means that the segment only replaces what the disk cannot read.
 	forUnreadable bool
+	member        string // who offers such a segment
 }
 
 // Segment is the name of the object.
@@ -254,8 +255,8 @@ func (a *Archive) planQueue(k base.QueueKey, l *Listing) []Want {
 			sp.expired(p, now) {
 			continue
 		}
-		if len(a.unreadableIn(sp)) > 0 {
-			mending = append(mending, Want{part: sp, forUnreadable: true})
+		if len(a.unreadableIn(sp)) > 0 && !a.backfill.isPutOff(l.Member, sp.segment) {
+			mending = append(mending, Want{part: sp, forUnreadable: true, member: l.Member})
 		}
 		visible := base.Range{From: max(sp.From, floor), To: sp.To}
 		hollow := func(s *segment) bool { return p.Whole && s.hollowBeside(sp.segment) }

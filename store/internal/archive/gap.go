@@ -40,6 +40,7 @@ type Backfill struct {
 	attached   atomic.Bool
 	suspects   suspects
 	salvaged   sync.Map // the offered segments of which no replica had an intact copy, and when that was
+	putOff     sync.Map // when a member last failed to supply a segment for an unreadable one, by memberSegment
 	merged     merges
 	changed    chan struct{}
 	awaited    atomic.Pointer[map[string]bool] // the topics of which another replica has more

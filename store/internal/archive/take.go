@@ -12,6 +12,9 @@ import (
 func (f *Backfill) Take(w Want, object []byte, salvage bool) error {
 	a, sp := f.local, w.part
 	intact := sp.intact(object)
+	if !intact && f.PutOff(w) {
+		return nil
+	}
 	if !intact && (!salvage || int64(len(object)) != sp.size()) {
 		return fmt.Errorf("%w: the copy of segment %s fails its checksums", base.ErrCorrupt, sp.name())
 	}
@@ -24,10 +27,8 @@ func (f *Backfill) Take(w Want, object []byte, salvage bool) error {
 	switch {
 	case w.mergeEnd > 0:
 		return a.merge(w, object, intact)
-	case w.forUnreadable && intact:
-		return a.replaceUnreadable(sp, object)
 	case w.forUnreadable:
-		return nil
+		return a.replaceUnreadable(sp, object)
 	}
 	parts := []base.Range{sp.Range}
 	mayHide := w.unproven && !sp.full()

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 	"syscall"
+	"time"
 
 	"skylark/store/internal/base"
 )
@@ -34,6 +35,26 @@ func (a *Archive) unreadableIn(sp span) []base.Range {
 		return unreadable && (s.sameContent(sp.segment) || sp.full() && s.compacted == 0 && a.o.Policy(sp.Topic).Whole)
 	})
 	return slices.DeleteFunc(parts, func(r base.Range) bool { return len(a.catalog.holes(sp.QueueKey, r, nil)) > 0 })
+}
+
+type memberSegment struct {
+	member string
+	segment
+}
+
+// PutOff is told that a member has no intact copy of a segment. It reports whether the copy of its other segments can go on
+// without that one, which plans then leave out for a while.
+func (f *Backfill) PutOff(w Want) bool {
+	if w.forUnreadable {
+		f.putOff.Store(memberSegment{w.member, *w.part.segment}, f.o.Clock.Now())
+		f.o.Log.Warn("a member has no intact copy of an unreadable segment", "remote", w.member, "segment", w.Segment())
+	}
+	return w.forUnreadable
+}
+
+func (f *Backfill) isPutOff(member string, s *segment) bool {
+	tried, found := f.putOff.Load(memberSegment{member, *s})
+	return found && f.o.Clock.Now().Sub(tried.(time.Time)) < damagedRetry
 }
 
 // replaceUnreadable takes an intact object. The caller holds work.

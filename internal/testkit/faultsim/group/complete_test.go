@@ -319,6 +319,35 @@ func TestUnreadableSegmentIsTakenFromAnotherMember(t *testing.T) {
 	})
 }
 
+func TestSegmentThatNoMemberCanMendHoldsUpNothingElse(t *testing.T) {
+	for name, spoil := range map[string]func(m *machine, file string) error{
+		"unreadable": func(m *machine, file string) error { return m.disk.Spoil(file, 0) },
+		"damaged":    func(m *machine, file string) error { return m.disk.Corrupt(file, 0, 500, func(b []byte) { clear(b) }) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			withArchives(t, majority, func(a *archives, master *machine) {
+				elapse(time.Minute) // empties the caches
+				sure(0, master.disk.Spoil(master.segments(reservedTopic)[0], 0))
+				for _, m := range a.others(master) {
+					sure(0, spoil(m, m.segments(reservedTopic)[0]))
+				}
+				a.readQueue(master, consumers, slot{topic: reservedTopic})
+				sure(0, master.disk.Remove(master.segments(compactedTopic)[1]))
+				a.readQueue(master, consumers, slot{topic: compactedTopic})
+				elapse(2 * time.Minute)
+				delete(a.want, reservedTopic)
+				a.expectAt(master)
+
+				copied := a.figure(master, "archiveCopiedBytes")
+				elapse(2 * time.Minute)
+				if more := a.figure(master, "archiveCopiedBytes") - copied; more > 0 {
+					a.failf("copy: %d more bytes", more)
+				}
+			})
+		})
+	}
+}
+
 func TestNothingComesBackThatWentDuringAnAbsence(t *testing.T) {
 	deleteAll := func(a *archives, master *machine) {
 		for name := range a.want {
