@@ -148,3 +148,14 @@ func TestRepairKeepsNoRecordWhosePropertiesAreOnABadSector(t *testing.T) {
 		openArchived(t, disk, "/s", compacting, keepingAll, inStore).requireValues("T", kept)
 	})
 }
+
+// The alert ends an hour after the last rise of the count.
+func TestEachFailedReadOfAnUnreadableSegmentIsCounted(t *testing.T) {
+	eachPolicy(t, func(master archived, _ []string, policy func(*Options, *testBucket)) {
+		s, _ := replicaWithBadSector(master, policy)
+		s.wait(time.Second)
+		before := s.RuntimeInfo()["compactedDamagedBlocks"]
+		require.Equal(s.t, GetUnavailable, s.get("T", 0).Status)
+		require.NotEqual(s.t, before, s.RuntimeInfo()["compactedDamagedBlocks"])
+	})
+}

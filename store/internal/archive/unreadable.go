@@ -15,8 +15,8 @@ import (
 func (a *Archive) badSector(err error) bool { return a.compacts() && errors.Is(err, syscall.EIO) }
 
 func (a *Archive) noteUnreadable(s *segment) {
+	a.damaged.Add(1)
 	if _, known := a.unreadable.Swap(*s, nil); !known {
-		a.damaged.Add(1)
 		a.local.Log.Error("the disk cannot read a segment, and consumers wait", "segment", s.name())
 	}
 }
