@@ -25,7 +25,7 @@ var storeParts = map[string]string{
 	"queuefile":  "base mapped queue",
 	"queuekv":    "base mapped queue",
 	"queuetable": "base mapped record checkpoint commitlog queue",
-	"archive":    "base record commitlog queue queuefile",
+	"archive":    "base mapped record commitlog queue queuefile",
 	"recovery":   "base mapped record checkpoint commitlog queue queuefile queuekv index",
 }
 

@@ -224,7 +224,7 @@ func (g *testGroup) awaitMaster(m *testMember, slaves ...*testMember) {
 	g.await("the master", func() bool { return m.Serves() == nil && m.Ready() == nil })
 	for _, s := range slaves {
 		g.await("a slave", func() bool { return s.master() == m.addr && s.Ready() == nil && s.o.State.Status().Complete })
-		// A slave is ready by what it last heard from the controllers, which may be from before the election.
+		// The master may hear of its new SyncStateSet after the slave does.
 		g.await("the SyncStateSet", func() bool {
 			return m.controlled == nil || slices.Contains(m.Replicas().Role.SyncStateSet, s.Replicas().ID)
 		})
