@@ -46,12 +46,15 @@ func (svc *Service) PassOnReset(h *codec.ResetOffsetRequestHeader, after map[bod
 			if !svc.leavesMessages(q, i, h.Group, to) {
 				continue
 			}
+			var err error
+			unlock := svc.lockPassing(topic, item.QueueID, true)
 			if q.Segments[i+1].Placed() {
-				if err := svc.passOn(q, i, h.Group, h.Timestamp); err != nil {
-					return err
-				}
+				err = svc.passOn(q, i, h.Group, h.Timestamp)
 			} else if taken, _, _ := svc.askSuccessor(topic, id, items[i+1]); taken { // it may have messages from before that time
 				_ = svc.passOn(q, i, h.Group, h.Timestamp) // it is still owed
+			}
+			if unlock(); err != nil {
+				return err
 			}
 		}
 	}
@@ -59,13 +62,29 @@ func (svc *Service) PassOnReset(h *codec.ResetOffsetRequestHeader, after map[bod
 	return nil
 }
 
+// lockPassing keeps two callers from passing on one reset of a physical queue, which would strike twice. Unless it may wait,
+// it returns nil if another has the lock.
+func (svc *Service) lockPassing(topic string, queueID int32, wait bool) (unlock func()) {
+	key, done := body.MessageQueue{Topic: topic, QueueID: queueID}, make(chan struct{})
+	for {
+		other, busy := svc.passing.LoadOrStore(key, done)
+		if !busy {
+			return func() { svc.passing.Delete(key); close(done) }
+		} else if !wait {
+			return nil
+		}
+		<-other.(chan struct{})
+	}
+}
+
 // A queue that moves takes along the resets that consumers have yet to hear of. The former leader owes that until it records
 // where the next segment begins. It may not be able to do so earlier, because the next leader can be the last to be told.
 
 // OfferResets hands on the resets of the queues that are leaving this broker, where the next leader can take them already.
+// It waits for no lock, because the holder may be waiting for the broker that has sent the request at hand.
 func (svc *Service) OfferResets(d *body.TopicQueueMappingDetail) {
 	for id, items := range d.HostedQueues {
-		_ = svc.handOn(d.Topic, id, items) // it is still owed
+		_ = svc.handOn(d.Topic, id, items, false) // it is still owed
 	}
 }
 
@@ -77,7 +96,7 @@ func (svc *Service) HandOnResets(next *body.TopicQueueMappingDetail) error {
 	}
 	for id, was := range d.HostedQueues {
 		if _, place := segmentIn(next.HostedQueues[id], was[len(was)-1]); place >= 0 {
-			if err := svc.handOn(d.Topic, id, was); err != nil {
+			if err := svc.handOn(d.Topic, id, was, true); err != nil {
 				return err
 			}
 		}
@@ -86,12 +105,17 @@ func (svc *Service) HandOnResets(next *body.TopicQueueMappingDetail) error {
 }
 
 // handOn does nothing unless the queue is leaving this broker.
-func (svc *Service) handOn(topic string, id int32, items []body.LogicQueueMappingItem) error {
+func (svc *Service) handOn(topic string, id int32, items []body.LogicQueueMappingItem, wait bool) error {
 	q, i := queueOf(topic, items), len(items)-2
 	if i < 0 || !svc.IsLocal(q.Segments[i]) || q.Last().Placed() {
 		return nil
 	}
 	former, next := svc.segment(q, i), svc.segment(q, i+1)
+	unlock := svc.lockPassing(topic, former.QueueID, wait)
+	if unlock == nil {
+		return nil
+	}
+	defer unlock()
 	groups := slices.DeleteFunc(svc.o.Resets.Owed(topic, former.QueueID), func(group string) bool {
 		at, _, _ := former.progress(group, false)
 		return !svc.leavesMessages(q, i, group, at)

@@ -70,6 +70,7 @@ type Service struct {
 	o       Options
 	calls   *tasks.Pool
 	sealing sync.Mutex
+	passing sync.Map // see lockPassing
 
 	mu       sync.Mutex
 	routes   map[string]*body.TopicRouteData

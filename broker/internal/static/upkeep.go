@@ -87,7 +87,7 @@ func (svc *Service) learnPlace(topic string, id int32) error {
 	if err != nil || place < 0 {
 		return err
 	}
-	if err := svc.handOn(topic, id, was); err != nil {
+	if err := svc.handOn(topic, id, was, true); err != nil {
 		return err
 	}
 	return svc.o.Statics.Amend(topic, id, func(items []body.LogicQueueMappingItem) []body.LogicQueueMappingItem {

@@ -106,6 +106,26 @@ func TestResetDoesNotStrikeAgainAtAMove(t *testing.T) {
 	require.Equal(t, []string{"d"}, Bodies(t, answer))
 }
 
+// The former leader's upkeep hands on the resets that it finds, and may find one that a request is passing on.
+func TestResetRightAfterAMoveStrikesOnce(t *testing.T) {
+	for wait := time.Duration(0); wait < time.Second; wait += 250 * time.Millisecond {
+		twoBrokers(t, "", func(f *fleet) {
+			f.a.HangUpAndStop()
+			slow := f.a.Setup
+			slow.Namesrv = SlowDialer(slow.Network, 50*time.Millisecond)
+			f.a = Start(f, slow)
+			Elapse(time.Second + wait)
+			c := moveWithBacklog(StaticClusterOf(f.T, f.a, f.b))
+			resetBoth(c, 0)
+			got, end := c.B.PullOn(1, 0)
+			require.Equal(f, []string{"a", "b", "c", "d"}, got)
+			Elapse(5 * time.Second)
+			again, _ := c.B.PullOn(1, end)
+			require.Empty(f, again, "after %v", wait)
+		})
+	}
+}
+
 func TestPopsKeepTheOrderAcrossAMove(t *testing.T) {
 	for _, scope := range []string{"queue", "key"} {
 		t.Run(scope, func(t *testing.T) {
