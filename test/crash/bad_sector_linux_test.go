@@ -38,17 +38,19 @@ type agingDisk struct {
 // eachAgingDisk runs a test on the file systems that cache a file in folios of many pages, which can only be read whole.
 func eachAgingDisk(t *testing.T, test func(t *testing.T, d *agingDisk)) {
 	for _, mkfs := range [][]string{{"mkfs.ext4", "-b", "4096"}, {"mkfs.xfs", "-s", "size=4096"}, {"mkfs.btrfs"}} {
-		t.Run(mkfs[0], func(t *testing.T) {
-			dir := t.TempDir()
-			d := &agingDisk{t: t, dir: dir, store: dir + "/store", outerImage: dir + "/image", outer: dir + "/outer",
-				image: dir + "/outer/image"}
-			makeVolume(t, d.outerImage, "mkfs.btrfs")
-			mount(t, d.outer, "-o", "loop", d.outerImage)
-			makeVolume(t, d.image, mkfs[0], mkfs[1:]...)
-			d.attach()
-			test(t, d)
-		})
+		t.Run(mkfs[0], func(t *testing.T) { test(t, newAgingDisk(t, mkfs...)) })
 	}
+}
+
+func newAgingDisk(t *testing.T, mkfs ...string) *agingDisk {
+	dir := t.TempDir()
+	d := &agingDisk{t: t, dir: dir, store: dir + "/store", outerImage: dir + "/image", outer: dir + "/outer",
+		image: dir + "/outer/image"}
+	makeVolume(t, d.outerImage, "mkfs.btrfs")
+	mount(t, d.outer, "-o", "loop", d.outerImage)
+	makeVolume(t, d.image, mkfs[0], mkfs[1:]...)
+	d.attach()
+	return d
 }
 
 // attach mounts the store. Direct I/O keeps the cache of btrfs from widening an error.
@@ -273,4 +275,44 @@ func TestDiskWithBadSectorsAtTheEndsOfAQueueAndItsUnitsLosesNoEntry(t *testing.T
 		require.Nil(t, a.sendUpTo(t, p, 100, 20))
 		a.requireAll(t, p)
 	})
+}
+
+// After the kill, a start must read the bad sectors, so it needs the repair. The other members have what that discards.
+func TestDiskOfAQuorumsMasterLosesNoMessageToABadSector(t *testing.T) {
+	d, c := newAgingDisk(t, "mkfs.ext4", "-b", "4096"), rig.New(t, client.Options{})
+	namesrv := c.Start(rig.Server{Role: "namesrv", Binary: binary})
+	controller := c.Start(rig.Server{Role: "controller", Binary: binary}).Addr()
+	settings := fmt.Sprintf(`namesrvAddr=%s controllerAddr=%s enableControllerMode=true totalReplicas=3 haAckRule=majority
+		flushDiskType=SYNC_FLUSH`, namesrv.Addr(), controller)
+	first := d.start(settings)
+	c.AwaitInSync(controller, "b", 1)
+	members := map[string]*process{}
+	for range 2 {
+		p := start(t, t.TempDir(), smallFiles+settings)
+		members[p.Addr()] = p
+	}
+	require.Equal(t, first.Addr(), c.AwaitInSync(controller, "b", 3))
+	a := newAcked()
+	awaitMaster := func() (p *process) {
+		c.AwaitWithin(time.Minute, "a master takes sends", func() bool {
+			p = members[c.Replicas(controller, "b").MasterAddress]
+			return p != nil && a.sendUpTo(t, p, queues, 20) == nil
+		})
+		return p
+	}
+	for range 2 { // the second large message is the last one
+		require.Nil(t, a.sendUpTo(t, first, 40, 200))
+		require.Nil(t, a.sendUpTo(t, first, 1, 2*os.Getpagesize()))
+	}
+	first.kill()
+	d.spoil('x', d.logFile(0))
+	a.requireAll(t, awaitMaster())
+
+	require.Contains(t, d.repair(), "the disk cannot read it")
+	first = d.start(settings)
+	members = map[string]*process{first.Addr(): first}
+	c.Await("the repaired member takes over", func() bool {
+		return exec.Command(binary, "admin", "-n", namesrv.Addr(), "handover", "--broker", "b", "--to", "1").Run() == nil
+	})
+	a.requireAll(t, awaitMaster())
 }
