@@ -230,3 +230,21 @@ func TestEpochsAreWrittenAgainAfterAFailedSync(t *testing.T) {
 	require.NoError(t, e.TruncatePrefix(0))
 	require.NotContains(t, readTestFile(t, disk, epochsPath), "2-100")
 }
+
+func TestAnEpochFileOnABadSectorIsWrittenAgain(t *testing.T) {
+	disk := vfs.NewMem()
+	writeTestFile(t, disk, epochsPath, "1\n0\n1-0\n")
+	e, err := OpenEpochs(disk, epochsPath, quietLog)
+	require.NoError(t, err)
+	require.NoError(t, e.Append(2, 100))
+	require.NoError(t, disk.Spoil(epochsPath, 0))
+	require.NoError(t, e.Append(3, 200), "while the broker runs")
+	good := readTestFile(t, disk, epochsPath)
+
+	require.NoError(t, disk.Spoil(epochsPath, 0))
+	e, err = OpenEpochs(disk, epochsPath, quietLog)
+	require.NoError(t, err)
+	require.NoError(t, e.TruncatePrefix(0), "at a start")
+	require.Equal(t, good, readTestFile(t, disk, epochsPath))
+	require.Equal(t, "1\n0\n1-0\n", readTestFile(t, disk, epochsPath+persist.Backup), "the last readable backup stays")
+}

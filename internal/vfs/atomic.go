@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"math"
 	"path"
+	"syscall"
 )
 
 // Suffixes of the files that stand beside a file written by WriteFileAtomic.
@@ -58,7 +59,7 @@ func ReadHead(fsys FS, name string, limit int64) (data []byte, err error) {
 // Both contents are written and synced under a temporary name first, then the new content is renamed, and
 // the backup last. Java's MixAll.string2File writes the backup first; if the file was damaged before, a
 // crash between its two writes leaves two damaged files and no good one. Here the backup changes only after
-// the file itself is good.
+// the file itself is good. If the disk cannot read the old content, the backup stays as it is.
 //
 // The temporary names are fixed (".tmp", ".bak.tmp"): a leftover of a crash is overwritten or removed by
 // the next call, and there is never more than one of each. Calls for the same name must not overlap. On
@@ -86,6 +87,10 @@ func writeAtomic(fsys FS, name string, data []byte, backup bool) error {
 			err = writeFileSync(fsys, backupTemp, old)
 		case errors.Is(err, fs.ErrNotExist):
 			err = nil
+		case errors.Is(err, syscall.EIO): // after an error that passes, the next call can keep the old content
+			if _, again := ReadFile(fsys, name); errors.Is(again, syscall.EIO) {
+				err = nil
+			}
 		}
 		if err != nil {
 			return err
