@@ -277,6 +277,67 @@ func TestDiskWithBadSectorsAtTheEndsOfAQueueAndItsUnitsLosesNoEntry(t *testing.T
 	})
 }
 
+// sendKeyed sends a message for each key in [from, to).
+func (c tool) sendKeyed(from, to int) {
+	for i := from; i < to; i++ {
+		require.True(c.t, newAcked().send(c.t, c.Conn, sendRequest("pg", 0, fmt.Sprint("KEYS\x01", i, "\x02"), []byte("m"))))
+	}
+}
+
+// awaitKeys waits until a query has found each key below n.
+func (c tool) awaitKeys(n int) {
+	h, found := codec.QueryMessageRequestHeader{Topic: topicName, MaxNum: 1, EndTimestamp: 1 << 60}, 0
+	require.NoError(c.t, rig.Poll(20*time.Second, func() bool {
+		for ; found < n; found++ {
+			if h.Key = fmt.Sprint(found); c.ask(codec.ReqQueryMessage, &h, nil).Code != codec.RespSuccess {
+				return false
+			}
+		}
+		return true
+	}), "a key is not found")
+}
+
+// spoilIndex indexes some keys, and makes a page of the first index file unreadable. It returns that file.
+func (d *agingDisk) spoilIndex(settings string, keys, at int) string {
+	p := d.start(settings)
+	dialTool(d.t, p).sendKeyed(0, keys)
+	p.stop(d.t)
+	files, err := filepath.Glob(d.store + "/index/*")
+	require.NoError(d.t, err)
+	d.spoilAt(files[0], at/os.Getpagesize()*os.Getpagesize())
+	return files[0]
+}
+
+// The slots fill four pages and the entries five more, because each message has two entries of 20 bytes.
+func TestDiskWithABadSectorInTheIndexTakesSendsAndFindsKeys(t *testing.T) {
+	page := os.Getpagesize()
+	keys, settings := page/8, fmt.Sprintf("maxHashSlotNum=%d maxIndexNum=%d", page, page)
+	for name, at := range map[string]int{"slots": 2 * page, "older entries": 6 * page, "last entries": 9 * page} {
+		t.Run(name, func(t *testing.T) {
+			d := newAgingDisk(t, "mkfs.ext4", "-b", "4096")
+			file := d.spoilIndex(settings, keys, at)
+			c := dialTool(t, d.start(settings+" flushDiskType=SYNC_FLUSH"))
+			c.sendKeyed(keys, keys+10)
+			if name != "older entries" { // only a query reads those
+				require.NoError(t, rig.Poll(20*time.Second, func() bool {
+					_, err := os.Stat(file)
+					return errors.Is(err, os.ErrNotExist)
+				}), "the index stays on the bad sector")
+			}
+			c.sendKeyed(keys+10, keys+20)
+			c.awaitKeys(keys + 20)
+		})
+	}
+}
+
+func TestDiskRepairRebuildsAnIndexFileWithAnUnreadableHeader(t *testing.T) {
+	const keys, settings = 150, "maxIndexNum=200"
+	d := newAgingDisk(t, "mkfs.ext4", "-b", "4096")
+	d.spoilIndex(settings, keys, 0)
+	require.Contains(t, d.repair(), "damaged-index")
+	dialTool(t, d.start(settings)).awaitKeys(keys)
+}
+
 // After the kill, a start must read the bad sectors, so it needs the repair. The other members have what that discards.
 func TestDiskOfAQuorumsMasterLosesNoMessageToABadSector(t *testing.T) {
 	d, c := newAgingDisk(t, "mkfs.ext4", "-b", "4096"), rig.New(t, client.Options{})

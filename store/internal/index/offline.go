@@ -5,6 +5,7 @@ import (
 	"path"
 	"slices"
 	"sync"
+	"syscall"
 
 	"skylark/codec"
 	"skylark/store/internal/base"
@@ -34,7 +35,7 @@ func AuditFiles(o *base.Settings, clean bool) (*Audit, error) {
 	}
 	for _, name := range names {
 		f := newIndexFile(o, name)
-		if err := f.load(); base.IsCorrupt(err) {
+		if err := f.load(); base.IsCorrupt(err) || errors.Is(err, syscall.EIO) {
 			x.fail(name, "%w", err)
 		} else if err != nil {
 			return x, err

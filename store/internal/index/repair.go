@@ -2,9 +2,12 @@ package index
 
 import (
 	"errors"
+	"io"
 	"slices"
+	"syscall"
 
 	"skylark/codec"
+	"skylark/internal/vfs"
 	"skylark/store/internal/mapped"
 )
 
@@ -22,6 +25,29 @@ func (x *Service) NewAudit() *Audit {
 func (x *Service) RebuildFrom(path string) {
 	x.dropFrom.Store(&path)
 	x.Wake()
+}
+
+// rebuildIfUnreadable has a file built anew if err, which it returns, comes from a bad sector in that file.
+func (x *Service) rebuildIfUnreadable(f *indexFile, err error) error {
+	cause := err
+	if errors.Is(err, vfs.ErrFault) || errors.Is(err, syscall.EFAULT) { // a full disk faults too
+		cause = f.readSlots()
+	}
+	if errors.Is(cause, syscall.EIO) && x.dropFrom.Load() == nil {
+		x.log.Warn("damaged index is rebuilt from the commit log", "file", f.path, "reason", cause)
+		x.RebuildFrom(f.path)
+	}
+	return err
+}
+
+// readSlots reads the mapped part of the file without the mapping.
+func (f *indexFile) readSlots() error {
+	file, err := f.fs.Open(f.path)
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(io.Discard, io.NewSectionReader(file, 0, f.entriesAt()))
+	return errors.Join(err, file.Close())
 }
 
 // dropDamaged does what RebuildFrom asked for; the service calls it between two batches.

@@ -78,6 +78,8 @@ type Service struct {
 	position atomic.Int64 // indexedTo for those who must not wait for mu
 	Walker   commitlog.Walker
 	dropFrom atomic.Pointer[string] // see RebuildFrom
+	// rebuilding is owned by run: it has given a file up after a failed write, and has written no batch since.
+	rebuilding bool
 	keyCollector
 	handover handover
 	deadline time.Time // owned by run: set at the stop
@@ -281,6 +283,12 @@ func (x *Service) IndexBatch() bool {
 			x.mu.Unlock()
 			x.position.Store(int64(x.Walker.At))
 			x.flags.Clear(base.FlagIndexFileError)
+			x.rebuilding = false
+			break
+		}
+		rebuilds := x.dropFrom.Load() != nil
+		if rebuilds && !x.rebuilding { // puts are refused only if the new file fails too
+			x.rebuilding = true
 			break
 		}
 		if x.flags.Set(base.FlagIndexFileError, err) {
@@ -289,6 +297,9 @@ func (x *Service) IndexBatch() bool {
 		}
 		if !x.pause() {
 			return false
+		}
+		if rebuilds {
+			break
 		}
 	}
 	select {
@@ -387,7 +398,7 @@ func (x *Service) append(keys []indexKey) (rest []indexKey, err error) {
 		n, err := f.append(keys[:min(len(keys), indexBatchKeys)])
 		x.mu.Unlock()
 		if err != nil {
-			return keys, err
+			return keys, x.rebuildIfUnreadable(f, err)
 		}
 		keys = keys[n:]
 	}
@@ -406,7 +417,8 @@ func (x *Service) appendable() (*indexFile, error) {
 		x.mu.Lock()
 		defer x.mu.Unlock()
 		if err := last.open(); err != nil {
-			return nil, fmt.Errorf("store: open index file %s: %w", last.path, errors.Join(err, last.close()))
+			err = errors.Join(x.rebuildIfUnreadable(last, err), last.close())
+			return nil, fmt.Errorf("store: open index file %s: %w", last.path, err)
 		}
 		return last, nil
 	}
@@ -454,7 +466,7 @@ func (x *Service) finish(f *indexFile) error {
 	if f.file == nil {
 		return nil
 	}
-	if err := errors.Join(x.syncNames(), x.writeHeld(f), f.file.Sync()); err != nil {
+	if err := errors.Join(x.syncNames(), x.rebuildIfUnreadable(f, x.writeHeld(f)), f.file.Sync()); err != nil {
 		return fmt.Errorf("store: flush index file %s: %w", f.path, err)
 	}
 	if err := x.checkpoint.FlushedIndex(f.header.endTimestamp); err != nil {
@@ -547,7 +559,7 @@ func (x *Service) Query(hash int32, begin, end int64, found func(phyOffset int64
 		f := x.files[i]
 		if f.header.matches(begin, end) || f.copies.matches(begin, end) {
 			if err := f.walk(hash, begin, end, &steps, visit); err != nil {
-				return lastTimestamp, lastPhyOffset, err
+				return lastTimestamp, lastPhyOffset, x.rebuildIfUnreadable(f, err)
 			}
 		}
 	}
