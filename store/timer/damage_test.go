@@ -7,6 +7,8 @@ import (
 	"math/rand/v2"
 	"path"
 	"strings"
+	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -278,6 +280,40 @@ func TestDueMessagesWaitForAReplicasCopy(t *testing.T) {
 			got := counts(s.delivered())
 			require.Equal(t, len(want), len(got), fault)
 			require.Equal(t, want, got, fault)
+		})
+	}
+}
+
+// Like a bad sector, the page fails every read, and every write of only a part of it.
+func TestABadSectorInTheLogOfARunningServiceHoldsNothingUp(t *testing.T) {
+	const page = int64(vfs.PageSize)
+	for name, at := range map[string]int64{"before the end": 0, "at the end": page} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var bad atomic.Bool
+				s := open(t, setup{file: 100 * page, fs: errorfs.Wrap(newFS(t), errorfs.Func(func(op errorfs.Op) error {
+					if !bad.Load() || !strings.Contains(op.Path, "timerlog") || op.Off >= at+page || op.Off+op.N <= at {
+						return nil
+					}
+					if op.Kind == errorfs.OpWrite && op.Off <= at && op.Off+op.N >= at+page {
+						bad.Store(false)
+					} else if op.Kind == errorfs.OpRead || op.Kind == errorfs.OpWrite {
+						return syscall.EIO
+					}
+					return nil
+				}))})
+				defer s.stop()
+				want := map[string]int{"new": 1}
+				for i := range page/unitBytes + 10 {
+					s.put(fmt.Sprint("m", i), 10*time.Second)
+					want[fmt.Sprint("m", i)] = 1
+				}
+				after(2 * time.Second)
+				bad.Store(true)
+				s.put("new", 3*time.Second)
+				after(12 * time.Second)
+				require.Equal(t, want, counts(s.delivered()), "%s", s.log)
+			})
 		})
 	}
 }

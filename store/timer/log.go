@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"path"
 	"strconv"
+	"syscall"
 
 	"skylark/codec"
 	"skylark/internal/vfs"
@@ -229,12 +230,30 @@ func (l *timerLog) create(from int64) (*logFile, error) {
 	return &logFile{from: from, name: name, f: f}, nil
 }
 
-// write stores bytes at a position of the log.
+// write stores bytes at a position of the log. The kernel must read a page to change a part of it, so a bad sector would
+// fail every further try. Such pages are cleared, which loses the units that they had.
 func (f *logFile) write(b []byte, pos int64) error {
-	if _, err := f.f.WriteAt(b, pos-f.from); err != nil {
-		return fmt.Errorf("timer: %s at %d: %w", f.name, pos-f.from, err)
+	at := pos - f.from
+	_, err := f.f.WriteAt(b, at)
+	if errors.Is(err, syscall.EIO) && f.clearPages(at, at+int64(len(b))) == nil {
+		err = fmt.Errorf("%w: %w", errDamaged, err)
+	}
+	if err != nil {
+		return fmt.Errorf("timer: %s at %d: %w", f.name, at, err)
 	}
 	return nil
+}
+
+// clearPages overwrites the whole pages that [from, to) of the file touches.
+func (f *logFile) clearPages(from, to int64) error {
+	info, err := f.f.Stat()
+	if err != nil {
+		return err
+	}
+	const page = vfs.PageSize
+	from, to = from/page*page, min((to+page-1)/page*page, info.Size())
+	_, err = f.f.WriteAt(make([]byte, to-from), from)
+	return err
 }
 
 // unsynced are the files with bytes that a power cut could take.
@@ -322,7 +341,9 @@ func (r *reader) unit(pos, lo, hi int64) (u unit, err error) {
 			r.buf = make([]byte, windowBytes)
 		}
 		r.from, r.to = 0, 0
-		if _, err := f.f.ReadAt(r.buf[:hi-lo], lo-f.from); err != nil {
+		if _, err := f.f.ReadAt(r.buf[:hi-lo], lo-f.from); errors.Is(err, syscall.EIO) && hi-lo > unitBytes {
+			return r.unit(pos, pos, pos+unitBytes) // the bad sector may be elsewhere in the window
+		} else if err != nil {
 			return u, fmt.Errorf("timer: %s at %d: %w", f.name, lo-f.from, err)
 		}
 		r.from, r.to = lo, hi
