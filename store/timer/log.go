@@ -250,7 +250,7 @@ func (f *logFile) clearPages(from, to int64) error {
 	if err != nil {
 		return err
 	}
-	const page = vfs.PageSize
+	page := vfs.MachinePageSize()
 	from, to = from/page*page, min((to+page-1)/page*page, info.Size())
 	_, err = f.f.WriteAt(make([]byte, to-from), from)
 	return err
