@@ -2,6 +2,7 @@ package operations_test
 
 import (
 	"fmt"
+	"net/netip"
 	"strconv"
 	"testing"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/testkit/grpcclient"
+	"skylark/reactor/mem"
 )
 
 // movedWithBacklog has moved a queue from A to B. The group g has consumed a, and b, c and d wait: only d is on B.
@@ -108,14 +110,11 @@ func TestResetDoesNotStrikeAgainAtAMove(t *testing.T) {
 
 // The former leader's upkeep hands on the resets that it finds, and may find one that a request is passing on.
 func TestResetRightAfterAMoveStrikesOnce(t *testing.T) {
-	for wait := time.Duration(0); wait < time.Second; wait += 250 * time.Millisecond {
+	for wait := time.Duration(0); wait < time.Second; wait += 200 * time.Millisecond {
 		twoBrokers(t, "", func(f *fleet) {
-			f.a.HangUpAndStop()
-			slow := f.a.Setup
-			slow.Namesrv = SlowDialer(slow.Network, 50*time.Millisecond)
-			f.a = Start(f, slow)
-			Elapse(time.Second + wait)
+			Elapse(wait)
 			c := moveWithBacklog(StaticClusterOf(f.T, f.a, f.b))
+			f.setup.Network.SetHook(func(_, _ netip.AddrPort, _ int) mem.Fate { return mem.Fate{Delay: 25 * time.Millisecond} })
 			resetBoth(c, 0)
 			got, end := c.B.PullOn(1, 0)
 			require.Equal(f, []string{"a", "b", "c", "d"}, got)
