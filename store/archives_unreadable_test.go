@@ -121,6 +121,27 @@ func TestUnreadableSegmentIsWrittenAgainFromTheLog(t *testing.T) {
 	})
 }
 
+func TestPassingReadErrorLosesNoRecordThatIsDamagedInTheLog(t *testing.T) {
+	for _, damaged := range []QueueOffset{0, 2, 9} {
+		synctest.Test(t, func(t *testing.T) {
+			disk := vfs.NewMem()
+			s := openArchived(t, disk, "/s", compacting, keepingAll)
+			values := s.fill("T", "t", 10)
+			s.fill("Other", "o", 100)
+			require.NoError(t, s.Flush())
+			require.NoError(t, s.Backfill().Prepare(s.MaxPhyOffset(), false))
+			file, body := s.segments("T")[0], int64(s.QueueEntries("T", 0, damaged, 1)[0].PhyOffset)+100
+			require.NoError(t, disk.Corrupt("/s/commitlog/00000000000000000000", body, 1, func(b []byte) { b[0] ^= 1 }))
+			require.NoError(t, disk.Spoil(file, 0))
+			require.True(t, s.expire())
+			require.Equal(t, GetUnavailable, s.get("T", damaged).Status, "offset %d", damaged)
+			require.NoError(t, disk.Spoil(file))
+			s.wait(time.Minute)
+			s.requireValues("T", values)
+		})
+	}
+}
+
 func TestRepairKeepsNoRecordWhosePropertiesAreOnABadSector(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk, inStore := vfs.NewMem(), func(o *Options, b *testBucket) {

@@ -325,6 +325,9 @@ func (a *Archive) gather(b *builder, cq queue.Queue, at, end int64) (_ int64, er
 		if buf, at, next, err = a.local.Read(buf[:0], cq, at); err != nil {
 			return 0, err
 		}
+		if b.count > 0 && at > b.next && a.unreadableAt(b.QueueKey, b.next) {
+			return b.next, nil // the log has lost a record, which the new segment must not hide in the old one
+		}
 		for r := range records(buf, b.QueueKey, false) {
 			phyOffset := record.PhyOffset(r.Bytes)
 			if phyOffset+int64(len(r.Bytes)) > end || len(b.data) >= a.o.SegmentBytes {

@@ -21,6 +21,14 @@ func (a *Archive) noteUnreadable(s *segment) {
 	}
 }
 
+func (a *Archive) unreadableAt(k base.QueueKey, offset int64) bool {
+	sp, found := a.catalog.from(k, offset)
+	if found = found && sp.From <= offset; found {
+		_, found = a.unreadable.Load(*sp.segment)
+	}
+	return found
+}
+
 // sameContent reports whether two objects have the same bytes.
 func (s *segment) sameContent(other *segment) bool {
 	twin := *other
