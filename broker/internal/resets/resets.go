@@ -78,6 +78,7 @@ type reset struct {
 	Lite *string `json:"lite,omitempty"`
 
 	since     int64          // steady ms, when this broker learned of it
+	version   uint64         // of the table after its Assign, or 0 if it is inherited
 	inherited bool           // from the last run or another replica
 	told      netip.AddrPort // the connection that was last sent At
 	anonymous bool           // that connection has had no heartbeat
@@ -99,7 +100,8 @@ func (r *reset) target() codec.QueueOffset {
 
 // renewed returns an entry for the same reset that begins now.
 func (t *Table) renewed(r *reset, heard bool) *reset {
-	return &reset{At: r.At, Logical: r.Logical, Millis: r.Millis, Heard: heard, since: clock.Steady(t.clock)}
+	return &reset{At: r.At, Logical: r.Logical, Millis: r.Millis, Heard: heard, since: clock.Steady(t.clock),
+		version: r.version}
 }
 
 func (r *reset) encode() (data []byte) {
@@ -157,7 +159,7 @@ func (t *Table) Assign(q pop.GroupQueue, at codec.QueueOffset, back *Back, membe
 	defer gate.mu.Unlock()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	r := reset{At: at, Millis: t.clock.Millis(), since: clock.Steady(t.clock)}
+	r := reset{At: at, Millis: t.clock.Millis(), since: clock.Steady(t.clock), version: t.Version() + 1}
 	old, last := t.oldOffsets(q), t.held(q)
 	if back != nil {
 		r.Logical, old = &back.To, back.widen(old, at, last)

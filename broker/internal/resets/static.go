@@ -80,7 +80,7 @@ func (t *Table) HandOn(q pop.GroupQueue, pass func() error) error {
 	}
 	for who := range t.readers() {
 		t.mu.Lock()
-		if who.GroupQueue == q && t.Version() == version { // else it may be a newer reset
+		if r := t.pending[who]; who.GroupQueue == q && r != nil && r.version <= version { // else it is a newer reset
 			t.set(who, nil)
 		}
 		t.mu.Unlock()

@@ -125,6 +125,26 @@ func TestResetRightAfterAMoveStrikesOnce(t *testing.T) {
 	}
 }
 
+func TestResetRightAfterAMoveStrikesOnceBesideResetsOfAnotherGroup(t *testing.T) {
+	twoBrokers(t, "", func(f *fleet) {
+		c := moveWithBacklog(StaticClusterOf(f.T, f.a, f.b))
+		c.A.CreateGroup("other", nil)
+		f.setup.Network.SetHook(func(_, _ netip.AddrPort, _ int) mem.Fate { return mem.Fate{Delay: 25 * time.Millisecond} })
+		answer := c.A.Begin(Request(codec.ReqInvokeBrokerToResetOffset,
+			&codec.ResetOffsetRequestHeader{Group: "g", Topic: "T", QueueID: -1}, nil))
+		for Elapse(100 * time.Millisecond); len(answer) == 0; {
+			c.A.MustCall(codec.ReqInvokeBrokerToResetOffset,
+				&codec.ResetOffsetRequestHeader{Group: "other", Topic: "T", QueueID: -1, Timestamp: -1}, nil)
+		}
+		Permitted(f.T, <-answer)
+		got, end := c.B.PullOn(1, 0)
+		require.Equal(f, []string{"a", "b", "c", "d"}, got)
+		Elapse(5 * time.Second)
+		again, _ := c.B.PullOn(1, end)
+		require.Empty(f, again)
+	})
+}
+
 func TestPopsKeepTheOrderAcrossAMove(t *testing.T) {
 	for _, scope := range []string{"queue", "key"} {
 		t.Run(scope, func(t *testing.T) {
