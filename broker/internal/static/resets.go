@@ -62,8 +62,8 @@ func (svc *Service) PassOnReset(h *codec.ResetOffsetRequestHeader, after map[bod
 	return nil
 }
 
-// lockPassing keeps two callers from passing on one reset of a physical queue, which would strike twice. Unless it may wait,
-// it returns nil if another has the lock.
+// lockPassing keeps a reset of a physical queue from being passed on again after its request was answered, which would make
+// the consumer replay twice. Unless it may wait, it returns nil if another caller has the lock.
 func (svc *Service) lockPassing(topic string, queueID int32, wait bool) (unlock func()) {
 	key, done := body.MessageQueue{Topic: topic, QueueID: queueID}, make(chan struct{})
 	for {
