@@ -20,12 +20,15 @@ const (
 	chunkBytes = 512 << 10
 	// chunksInFlight hide the round trip.
 	chunksInFlight = 4
+	// maxRefusals in a row end the copy from a member, so that a failing disk does not delay the copy from the next one.
+	maxRefusals = 8
 )
 
 var errNoRoom = errors.New("the disk of this replica is full or has failed")
 
 // copyFrom copies what a member's listing has and this replica lacks. If that is all done, it closes the gap. It passes over
-// damaged segments, which another member may have whole, unless salvage is set.
+// damaged segments, which another member may have whole, unless salvage is set. A segment that the member cannot read fails
+// the call, but only after the others have been copied.
 //
 // One segment is downloaded while the one before it is written, so two are in memory.
 func (svc *Service) copyFrom(ctx context.Context, p *peer, gap store.LogGap, salvage bool) error {
@@ -38,19 +41,28 @@ func (svc *Service) copyFrom(ctx context.Context, p *peer, gap store.LogGap, sal
 	}
 	var buffers [2][]byte
 	var writing errgroup.Group
+	var refusal error               // the first one
+	var refused []store.ArchiveWant // since the last download
 	p.damaged = false
 	for i, w := range wants {
+		if n := len(refused); n == maxRefusals || n > 0 && svc.fill.DependsOn(w, refused[n-1]) {
+			continue
+		}
 		object := slices.Grow(buffers[i%2][:0], int(w.Size()))[:w.Size()]
 		buffers[i%2] = object
 		if !svc.o.Store.CanLead() { // the rest of the disk is for the log
 			return cmp.Or(writing.Wait(), errNoRoom)
 		}
 		failed := svc.download(ctx, p.addr, w.Segment(), object)
-		if err := writing.Wait(); err == nil && client.IsResponse(failed, codec.RespQueryNotFound) && svc.fill.PutOff(w) {
+		if err := writing.Wait(); err == nil && client.IsResponse(failed, codec.RespQueryNotFound) {
+			if !svc.fill.PutOff(w) {
+				refusal, refused = cmp.Or(refusal, failed), append(refused, w)
+			}
 			continue
 		} else if err = cmp.Or(failed, err); err != nil {
 			return err
 		}
+		refused = nil
 		writing.Go(func() error {
 			err := svc.fill.Take(w, object, salvage)
 			if store.IsCorrupt(err) {
@@ -63,7 +75,7 @@ func (svc *Service) copyFrom(ctx context.Context, p *peer, gap store.LogGap, sal
 			return err
 		})
 	}
-	if err := writing.Wait(); err != nil || p.damaged || !gap.Archive {
+	if err := cmp.Or(writing.Wait(), refusal); err != nil || p.damaged || !gap.Archive {
 		return err
 	}
 	return svc.fill.Close(gap)

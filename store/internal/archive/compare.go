@@ -227,6 +227,12 @@ func (w Want) Segment() string { return w.part.name() }
 // Size is its length in bytes.
 func (w Want) Size() int64 { return w.part.size() }
 
+// DependsOn reports whether a want must be left out if an earlier one of its plan was. That holds within a compacted queue;
+// see planQueue.
+func (f *Backfill) DependsOn(w, earlier Want) bool {
+	return w.part.QueueKey == earlier.part.QueueKey && !f.local.o.Policy(w.part.Topic).Whole
+}
+
 // Plan returns what to copy of a listing, in order. What was copied is left out, so a new plan resumes an interrupted one.
 func (f *Backfill) Plan(l *Listing) (wants []Want, err error) {
 	if f.local == nil {

@@ -21,12 +21,14 @@ func (a *Archive) noteUnreadable(s *segment) {
 	}
 }
 
+func (a *Archive) isUnreadable(s *segment) bool {
+	_, found := a.unreadable.Load(*s)
+	return found
+}
+
 func (a *Archive) unreadableAt(k base.QueueKey, offset int64) bool {
 	sp, found := a.catalog.from(k, offset)
-	if found = found && sp.From <= offset; found {
-		_, found = a.unreadable.Load(*sp.segment)
-	}
-	return found
+	return found && sp.From <= offset && a.isUnreadable(sp.segment)
 }
 
 // sameContent reports whether two objects have the same bytes.
@@ -39,8 +41,7 @@ func (s *segment) sameContent(other *segment) bool {
 // unreadableIn returns the offsets of unreadable segments that an offered span can replace.
 func (a *Archive) unreadableIn(sp span) []base.Range {
 	parts := a.catalog.holes(sp.QueueKey, sp.Range, func(s *segment) bool {
-		_, unreadable := a.unreadable.Load(*s)
-		return unreadable && (s.sameContent(sp.segment) || sp.full() && s.compacted == 0 && a.o.Policy(sp.Topic).Whole)
+		return a.isUnreadable(s) && (s.sameContent(sp.segment) || sp.full() && s.compacted == 0 && a.o.Policy(sp.Topic).Whole)
 	})
 	return slices.DeleteFunc(parts, func(r base.Range) bool { return len(a.catalog.holes(sp.QueueKey, r, nil)) > 0 })
 }

@@ -319,6 +319,41 @@ func TestUnreadableSegmentIsTakenFromAnotherMember(t *testing.T) {
 	})
 }
 
+// The new disk may hold the last readable copy of the other segments soon.
+func TestNewDiskGetsTheSegmentsAfterOneThatNoMemberCanRead(t *testing.T) {
+	for _, name := range []string{compactedTopic, reservedTopic} {
+		t.Run(name, func(t *testing.T) {
+			withArchives(t, majority+syncFlush+guarded, func(a *archives, master *machine) {
+				elapse(10 * time.Minute) // every member compacts, and empties its cache
+				copier := a.others(master)[0]
+				for _, m := range a.others(copier) {
+					sure(0, m.disk.Spoil(m.segments(name)[1], 0))
+				}
+				copier.wipe()
+				copier.start()
+				elapse(time.Minute)
+				for topic := range a.want {
+					want := len(master.segments(topic))
+					if topic == name && topic == compactedTopic { // its segments are taken in order
+						want = 1
+					} else if topic == name {
+						want--
+					}
+					if got, _ := copier.disk.List("/store/compacted/" + topic + "/0"); len(got) != want {
+						a.failf("copy: %v has %d segments of %s, want %d", copier, len(got), topic, want)
+					}
+				}
+				if copier.process.ready() == nil {
+					a.fatalf("%v is ready although it lacks a segment", copier)
+				}
+				sure(0, master.disk.Spoil(master.segments(name)[1])) // the error passes
+				a.awaitComplete(copier)
+				a.expectAfterWaits()
+			})
+		})
+	}
+}
+
 func TestSegmentThatNoMemberCanMendHoldsUpNothingElse(t *testing.T) {
 	for name, spoil := range map[string]func(m *machine, file string) error{
 		"unreadable": func(m *machine, file string) error { return m.disk.Spoil(file, 0) },
