@@ -2,6 +2,9 @@ package store
 
 import (
 	"fmt"
+	"strings"
+	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -9,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"skylark/codec"
+	"skylark/internal/testkit/errorfs"
 	"skylark/internal/vfs"
 	"skylark/store/internal/queue"
 )
@@ -79,6 +83,42 @@ func TestIndexPausesAndCatchesUp(t *testing.T) {
 			require.Len(t, recs, want)
 		}
 	})
+}
+
+func TestSwitchingOffAnIndexThatCannotBeWrittenLetsSendsIn(t *testing.T) {
+	for _, cause := range []error{syscall.ENOSPC, syscall.EIO} { // the second one also starts a rebuild
+		synctest.Test(t, func(t *testing.T) {
+			var failing atomic.Bool
+			o := testOptions(errorfs.Wrap(vfs.NewMem(), errorfs.Func(func(op errorfs.Op) error {
+				if failing.Load() && op.Kind == errorfs.OpWrite && strings.Contains(op.Path, "/index/") {
+					return cause
+				}
+				return nil
+			})), "/s")
+			s := openStore(t, o)
+			put := func() PutStatus {
+				m := testMessage("T", 0, "m")
+				m.Properties = codec.AppendProperty(nil, codec.PropKeys, "key")
+				defer elapse(5 * time.Second)
+				return s.Put(m).Status
+			}
+			enable := func(on bool) {
+				o.MessageIndexEnable = on
+				s.Reconfigure(o)
+				elapse(5 * time.Second)
+			}
+			require.Equal(t, PutOK, put())
+			failing.Store(true)
+			require.Equal(t, PutOK, put())
+			require.Equal(t, ServiceNotAvailable, put())
+			enable(false)
+			require.Equal(t, PutOK, put(), "%v", cause)
+			failing.Store(false)
+			enable(true)
+			recs, _, _ := s.QueryByKey("T", "key", 10, 0, 1<<60)
+			require.Len(t, recs, 3, "%v", cause)
+		})
+	}
 }
 
 func TestLightDispatchAndUnitsAreLive(t *testing.T) {

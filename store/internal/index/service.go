@@ -251,6 +251,7 @@ func (x *Service) run() {
 		x.dropDamaged()
 		if x.paused = !x.active(); x.paused {
 			x.Walker.Release() // or it would keep an expired log file
+			x.flags.Clear(base.FlagIndexFileError)
 			x.pace.reached(math.MaxInt64)
 			continue
 		}
@@ -298,7 +299,8 @@ func (x *Service) IndexBatch() bool {
 		if !x.pause() {
 			return false
 		}
-		if rebuilds {
+		if rebuilds || !x.active() {
+			x.Walker.Seek(codec.PhyOffset(x.keys[0].phyOffset)) // the rest is collected again
 			break
 		}
 	}
