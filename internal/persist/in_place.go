@@ -3,6 +3,7 @@ package persist
 import (
 	"errors"
 	"fmt"
+	"syscall"
 
 	"skylark/internal/vfs"
 )
@@ -14,7 +15,8 @@ type InPlace[T any] struct {
 	open [2]vfs.File
 }
 
-// Overwrite stores data at the start of Main, and then in Copy.
+// Overwrite stores data at the start of Main, and then in Copy. It replaces a part that has a bad sector, where the kernel
+// would fail each time to read the rest of the page.
 func (f *InPlace[T]) Overwrite(data []byte) (err error) {
 	sizes := [...]int64{f.Size, int64(len(data))}
 	for i, part := range [...]string{Main, Copy} {
@@ -23,11 +25,29 @@ func (f *InPlace[T]) Overwrite(data []byte) (err error) {
 				return err
 			}
 		}
-		if _, err := f.open[i].WriteAt(data, 0); err != nil {
+		if _, err = f.open[i].WriteAt(data, 0); errors.Is(err, syscall.EIO) {
+			err = f.replace(i, f.Path+part, data, sizes[i])
+		}
+		if err != nil {
 			return fmt.Errorf("write %s: %w", f.Path+part, err)
 		}
 	}
 	return nil
+}
+
+// replace puts a new, durable file in the place of open part i.
+func (f *InPlace[T]) replace(i int, name string, data []byte, size int64) error {
+	padded := make([]byte, size)
+	copy(padded, data)
+	if err := vfs.WriteFileAtomic(f.FS, name, padded, false); err != nil {
+		return err
+	}
+	file, err := f.FS.OpenReadWrite(name)
+	if err != nil {
+		return err
+	}
+	file, f.open[i] = f.open[i], file
+	return file.Close()
 }
 
 // Sync makes the last Overwrite durable in Main. After a power cut, Copy may be older.

@@ -82,13 +82,11 @@ func newCheckpointFile(fsys vfs.FS, name string) (cf checkpointFile) {
 }
 
 // load reads the file. If Java's numbers are damaged, those of the seal or of the second copy count. A checkpoint that is
-// missing or damaged in all three places is zero.
+// missing or damaged in all three places is zero. A bad sector counts as damage only if the second copy is intact.
 func (cf *checkpointFile) load() (c Checkpoint, m mark, damaged bool, err error) {
 	file := cf.Read(persist.Main)
 	if file.Missing() {
 		return c, m, false, nil
-	} else if file.Err != nil {
-		return c, m, false, fmt.Errorf("timer: %w", file.Err)
 	}
 	b := file.Value
 	if c, err = DecodeCheckpoint(b); err != nil || len(b) < checkpointBytes || !c.plausible() {
@@ -98,6 +96,9 @@ func (cf *checkpointFile) load() (c Checkpoint, m mark, damaged bool, err error)
 	sealed, sl := parseSeal(b)
 	if !sl.present {
 		sealed, sl = parseSeal(cf.Read(persist.Copy).Value)
+	}
+	if file.Err != nil && !(sl.present && badSector(file.Err)) {
+		return c, m, false, fmt.Errorf("timer: %w", file.Err)
 	}
 	if !sl.present || c != sealed && (m.valid || c.succeeds(&sealed)) {
 		return c, m, false, nil // written by a broker that knows no seals

@@ -284,24 +284,14 @@ func TestDueMessagesWaitForAReplicasCopy(t *testing.T) {
 	}
 }
 
-// Like a bad sector, the page fails every read, and every write of only a part of it.
 func TestABadSectorInTheLogOfARunningServiceHoldsNothingUp(t *testing.T) {
 	const page = int64(vfs.PageSize)
 	for name, at := range map[string]int64{"before the end": 0, "at the end": page} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var bad atomic.Bool
-				s := open(t, setup{file: 100 * page, fs: errorfs.Wrap(newFS(t), errorfs.Func(func(op errorfs.Op) error {
-					if !bad.Load() || !strings.Contains(op.Path, "timerlog") || op.Off >= at+page || op.Off+op.N <= at {
-						return nil
-					}
-					if op.Kind == errorfs.OpWrite && op.Off <= at && op.Off+op.N >= at+page {
-						bad.Store(false)
-					} else if op.Kind == errorfs.OpRead || op.Kind == errorfs.OpWrite {
-						return syscall.EIO
-					}
-					return nil
-				}))})
+				fsys := errorfs.Wrap(newFS(t), badPage(fmt.Sprintf("/data/timerlog/%020d", 0), at, &bad))
+				s := open(t, setup{file: 100 * page, fs: fsys})
 				defer s.stop()
 				want := map[string]int{"new": 1}
 				for i := range page/unitBytes + 10 {
@@ -315,5 +305,78 @@ func TestABadSectorInTheLogOfARunningServiceHoldsNothingUp(t *testing.T) {
 				require.Equal(t, want, counts(s.delivered()), "%s", s.log)
 			})
 		})
+	}
+}
+
+// The service starts, replaces what it could not read, and starts again without finding anything wrong.
+func TestABadSectorInTheFilesOfAStoppedServiceLosesAndRepeatsNothing(t *testing.T) {
+	const page = int64(vfs.PageSize)
+	logFile := fmt.Sprintf("timerlog/%020d", 0)
+	for name, bad := range map[string]struct {
+		file string
+		at   int64
+	}{"wheel": {"timerwheel", 0}, "units": {logFile, 0}, "after the units": {logFile, 3 * page},
+		"checkpoint": {"config/timercheck", 0}, "its copy": {"config/timercheck.copy", 0},
+		"counts": {"config/timermetrics", 0}} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var spoiled atomic.Bool
+				o := setup{file: 100 * page, slots: 256, fs: errorfs.Wrap(newFS(t), badPage("/data/"+bad.file, bad.at, &spoiled))}
+				s := open(t, o)
+				want := map[string]int{}
+				for i := range 12 {
+					s.put(fmt.Sprint("m", i), time.Duration(5+i)*time.Second)
+					want[fmt.Sprint("m", i)] = 1
+				}
+				after(8 * time.Second)
+				s.stop()
+				spoiled.Store(true)
+				s = open(t, o)
+				after(3 * time.Second)
+				require.EqualValues(t, len(want)-len(s.delivered()), s.count("T"))
+				s.stop()
+				require.False(t, spoiled.Load(), "the page was not replaced\n%s", s.log)
+				s = open(t, o)
+				defer s.stop()
+				after(10 * time.Second)
+				require.Equal(t, want, counts(s.delivered()), "%s", s.log)
+				require.NotContains(t, s.log.String(), "ERROR")
+			})
+		})
+	}
+}
+
+// Without a checkpoint every timer message in the log would be delivered again, and a read error may pass.
+func TestAnUnreadableCheckpointWithoutACopyIsRefused(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var spoiled atomic.Bool
+		o := setup{fs: errorfs.Wrap(newFS(t), badPage("/data/config/timercheck", 0, &spoiled))}
+		s := open(t, o)
+		s.put("m", time.Second)
+		after(3 * time.Second)
+		s.stop()
+		require.NoError(t, o.fs.Remove("/data/config/timercheck.copy"))
+		spoiled.Store(true)
+		err := Check(s.o)
+		require.ErrorIs(t, err, syscall.EIO)
+		require.ErrorContains(t, err, "config/timercheck")
+	})
+}
+
+// badPage acts like a bad sector in a file while bad is set. The page fails every read, and every write of only a part of
+// it. Writing all of it or replacing the file clears bad.
+func badPage(name string, at int64, bad *atomic.Bool) errorfs.Func {
+	const page = int64(vfs.PageSize)
+	return func(op errorfs.Op) error {
+		touches := op.Off < at+page && op.Off+op.N > at
+		switch {
+		case !bad.Load() || op.Path != name && op.NewPath != name:
+		case op.Kind == errorfs.OpRemove, op.Kind == errorfs.OpRename && op.NewPath == name,
+			op.Kind == errorfs.OpWrite && op.Off <= at && op.Off+op.N >= at+page:
+			bad.Store(false)
+		case touches && (op.Kind == errorfs.OpRead || op.Kind == errorfs.OpWrite):
+			return syscall.EIO
+		}
+		return nil
 	}
 }

@@ -7,11 +7,11 @@ import (
 	"io/fs"
 	"path"
 	"strconv"
-	"syscall"
 
 	"skylark/codec"
 	"skylark/internal/vfs"
 	"skylark/store"
+	"skylark/store/internal/mapped"
 )
 
 // Layout of a unit of the TimerLog (Java TimerLog):
@@ -235,7 +235,7 @@ func (l *timerLog) create(from int64) (*logFile, error) {
 func (f *logFile) write(b []byte, pos int64) error {
 	at := pos - f.from
 	_, err := f.f.WriteAt(b, at)
-	if errors.Is(err, syscall.EIO) && f.clearPages(at, at+int64(len(b))) == nil {
+	if badSector(err) && f.clearPages(at, at+int64(len(b))) == nil {
 		err = fmt.Errorf("%w: %w", errDamaged, err)
 	}
 	if err != nil {
@@ -251,8 +251,9 @@ func (f *logFile) clearPages(from, to int64) error {
 		return err
 	}
 	page := vfs.MachinePageSize()
-	from, to = from/page*page, min((to+page-1)/page*page, info.Size())
-	_, err = f.f.WriteAt(make([]byte, to-from), from)
+	for at := from / page * page; at < to && err == nil; at += page {
+		err = mapped.WriteZeros(f.f, at, min(page, info.Size()-at))
+	}
 	return err
 }
 
@@ -341,7 +342,7 @@ func (r *reader) unit(pos, lo, hi int64) (u unit, err error) {
 			r.buf = make([]byte, windowBytes)
 		}
 		r.from, r.to = 0, 0
-		if _, err := f.f.ReadAt(r.buf[:hi-lo], lo-f.from); errors.Is(err, syscall.EIO) && hi-lo > unitBytes {
+		if _, err := f.f.ReadAt(r.buf[:hi-lo], lo-f.from); badSector(err) && hi-lo > unitBytes {
 			return r.unit(pos, pos, pos+unitBytes) // the bad sector may be elsewhere in the window
 		} else if err != nil {
 			return u, fmt.Errorf("timer: %s at %d: %w", f.name, lo-f.from, err)

@@ -42,7 +42,7 @@ func loadMetrics(fsys vfs.FS, name string) (m Metrics, found bool, err error) {
 		return m, err
 	}}
 	for _, part := range []string{persist.Main, persist.Backup} {
-		if c := f.Read(part); c.Unreadable() {
+		if c := f.Read(part); c.Unreadable() && !badSector(c.Err) {
 			return m, false, fmt.Errorf("timer: %w", c.Err)
 		} else if c.Value.TimingCount != nil {
 			return c.Value, part == persist.Main, nil

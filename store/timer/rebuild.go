@@ -6,6 +6,7 @@ import (
 	"hash/maphash"
 	"maps"
 	"math"
+	"syscall"
 
 	"skylark/codec"
 )
@@ -15,6 +16,8 @@ import (
 
 // errDamaged says that the wheel or the TimerLog cannot be trusted.
 var errDamaged = errors.New("timer: the wheel or the timer log is damaged")
+
+func badSector(err error) bool { return errors.Is(err, syscall.EIO) }
 
 // walkSlot visits the units of the slot of time t, from the one at last back to, but without, the one at stop.
 func (s *TimerMessageStore) walkSlot(r *reader, t, last, stop int64, visit func(pos int64, u unit)) error {
@@ -74,6 +77,16 @@ func (s *TimerMessageStore) rebuildAtStart(cause error) error {
 		}
 		if err != nil {
 			s.o.Log.Error("timer checkpoint not written", "error", err)
+		}
+	}
+	return s.discardFiles()
+}
+
+// discardFiles removes the log, and the wheel's file if the disk cannot read it. Otherwise a flush empties that file's slots.
+func (s *TimerMessageStore) discardFiles() error {
+	if s.wheel.unreadable != nil {
+		if err := s.o.FS.Remove(s.wf.name); err != nil {
+			return fmt.Errorf("timer: %w", err)
 		}
 	}
 	return s.log.reset()

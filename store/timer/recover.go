@@ -61,9 +61,9 @@ func (s *TimerMessageStore) recover() error {
 	}
 	var added bool
 	var err error
-	if s.written == (Checkpoint{}) || s.wroteMark.seal.rebuild {
-		err = s.rebuildAtStart(nil)
-	} else if added, err = s.restore(); errors.Is(err, errDamaged) {
+	if s.written == (Checkpoint{}) || s.wroteMark.seal.rebuild || s.wheel.unreadable != nil {
+		err = s.rebuildAtStart(s.wheel.unreadable)
+	} else if added, err = s.restore(); errors.Is(err, errDamaged) || badSector(err) {
 		err = s.rebuildAtStart(err)
 	}
 	if err != nil {

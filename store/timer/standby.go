@@ -66,7 +66,7 @@ func (s *TimerMessageStore) StartStandby() error {
 			return err
 		}
 	}
-	if err := s.log.reset(); err != nil {
+	if err := s.discardFiles(); err != nil {
 		return err
 	}
 	s.startLoops()

@@ -10,6 +10,7 @@ import (
 
 	"skylark/codec"
 	"skylark/internal/testkit/short"
+	"skylark/internal/vfs"
 	"skylark/store"
 )
 
@@ -71,6 +72,27 @@ func (p *pair) failOver() {
 	require.NoError(p.slave.t, p.slave.store.Lead())
 	p.slave.Lead()
 	synctest.Wait()
+}
+
+func TestStandbyReplacesAnUnreadableWheel(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newPair(t, setup{})
+		p.master.put("a", 30*time.Second)
+		after(6 * time.Second)
+		p.copyLog()
+		p.slave.stop()
+		disk := p.slave.fs.(*vfs.MemFS)
+		require.NoError(t, disk.Spoil("/data/timerwheel", 0))
+		p.slave = prepare(t, setup{fs: disk})
+		p.slave.store.Follow()
+		require.NoError(t, p.slave.Load())
+		require.NoError(t, p.slave.StartStandby())
+		p.failOver()
+		after(30 * time.Second)
+		require.Equal(t, []string{"a"}, p.slave.delivered())
+		_, err := vfs.ReadFile(disk, "/data/timerwheel")
+		require.NoError(t, err)
+	})
 }
 
 func TestStandbyDeliversWhatItsLogLacks(t *testing.T) {

@@ -74,6 +74,8 @@ type wheel struct {
 	dirty     map[int]bool // pages that differ from the file
 	waiting   int64        // sum of num
 	used      int          // slots in use, of all pages
+	// unreadable is the error of a bad sector at which loading ended.
+	unreadable error
 }
 
 func newWheel(precisionMillis, slots int64) *wheel {
@@ -237,7 +239,11 @@ func loadWheel(fsys vfs.FS, name string, precisionMillis, slots, readTime int64)
 	for at := int64(0); at < wheelBytes; at += int64(len(buf)) {
 		n, err := f.ReadAt(buf[:min(int64(len(buf)), wheelBytes-at)], at)
 		if err != nil && !errors.Is(err, io.EOF) {
-			return nil, fmt.Errorf("timer: %s at %d: %w", name, at, err)
+			if err = fmt.Errorf("timer: %s at %d: %w", name, at, err); !badSector(err) {
+				return nil, err
+			}
+			w.unreadable = err
+			break
 		}
 		if bytes.Count(buf[:n], []byte{0}) < n { // most of a wheel is often unused
 			w.take(buf[:n], int(at/slotBytes), readTime)

@@ -338,6 +338,32 @@ func TestDiskRepairRebuildsAnIndexFileWithAnUnreadableHeader(t *testing.T) {
 	dialTool(t, d.start(settings)).awaitKeys(keys)
 }
 
+func TestDiskWithBadSectorsInTheTimersFilesLosesNoTimerMessage(t *testing.T) {
+	for _, file := range []string{"timerwheel", fmt.Sprintf("timerlog/%020d", 0), "config/timercheck"} {
+		t.Run(file, func(t *testing.T) {
+			d, a := newAgingDisk(t, "mkfs.ext4", "-b", "4096"), newAcked()
+			p := d.start("")
+			c := dialTool(t, p)
+			for i := range 20 {
+				name := fmt.Sprint("m", i)
+				require.True(t, a.send(t, c.Conn, sendRequest("pg", 0, fmt.Sprintf("UNIQ_KEY\x01%s\x02TIMER_DELAY_MS\x01%d\x02",
+					name, 100+300*i), []byte(name))))
+			}
+			require.NoError(t, rig.Poll(20*time.Second, func() bool { return delivered(p) > 0 }))
+			p.stop(t)
+			d.spoilAt(d.store+"/"+file, 0)
+			p = d.start("")
+			require.NoError(t, rig.Poll(20*time.Second, func() bool { return delivered(p) >= 20 && timerIdle(p) }))
+			require.Len(t, readAll(t, p), 20)
+			require.EqualValues(t, 20, delivered(p), "delivered twice")
+			p.stop(t)
+			if _, err := os.ReadFile(d.store + "/" + file); !errors.Is(err, os.ErrNotExist) {
+				require.NoError(t, err, "the file is still on the bad sector")
+			}
+		})
+	}
+}
+
 // After the kill, a start must read the bad sectors, so it needs the repair. The other members have what that discards.
 func TestDiskOfAQuorumsMasterLosesNoMessageToABadSector(t *testing.T) {
 	d, c := newAgingDisk(t, "mkfs.ext4", "-b", "4096"), rig.New(t, client.Options{})
