@@ -82,7 +82,7 @@ func (s *TimerMessageStore) rebuildAtStart(cause error) error {
 	return s.discardFiles()
 }
 
-// discardFiles removes the log, and the wheel's file if the disk cannot read it. Otherwise a flush empties that file's slots.
+// discardFiles removes the log, and the wheel's file if the disk cannot read it. Otherwise a flush empties its slots.
 func (s *TimerMessageStore) discardFiles() error {
 	if s.wheel.unreadable != nil {
 		if err := s.o.FS.Remove(s.wf.name); err != nil {
