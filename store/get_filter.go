@@ -12,17 +12,19 @@ import (
 func (g *getter) matchEntry(filter MessageFilter, e *queue.Entry, u *queue.Unit) (match, tagsKnown bool) {
 	if tagsCode := e.TagsCode; !queue.IsExtAddress(tagsCode) {
 		match = filter.MatchQueueEntry(tagsCode)
-		if !match && (tagsCode == 0 && (g.head.Kind == base.BatchKind || g.mayLackTags(e)) ||
-			tagsCode == record.UnknownTagsCode) {
+		if !match && (tagsCode == 0 && (g.head.Kind == base.BatchKind || g.mayLackTags(e)) || isNoHash(tagsCode)) {
 			return true, false
 		}
 		return match, true
 	}
-	if u.StoreTimestamp <= 0 || u.TagsCode == record.UnknownTagsCode || g.mayLackTags(e) {
+	if u.StoreTimestamp <= 0 || isNoHash(u.TagsCode) || g.mayLackTags(e) {
 		return true, false
 	}
 	return filter.MatchQueueEntry(u.TagsCode) && (g.filter == nil || g.filter.MatchUnit(u.StoreTimestamp, u.BitMap)), true
 }
+
+// isNoHash reports whether no tag has this code, as with record.UnknownTagsCode or damage in its upper half.
+func isNoHash(tagsCode int64) bool { return tagsCode != int64(int32(tagsCode)) }
 
 func (g *getter) mayLackTags(e *queue.Entry) bool {
 	return e.MayLackTags(e.Base, g.s.o.MappedFileSizeConsumeQueue)

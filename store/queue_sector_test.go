@@ -55,6 +55,32 @@ func TestZeroedSectorOfAQueueChangesNoTagsCode(t *testing.T) {
 	})
 }
 
+// A tag's hash has 32 bits, and an entry stores it with its sign in 64.
+func TestTagsCodeThatNoTagHasHidesNoMessage(t *testing.T) {
+	const count, flipped = 40, 3
+	synctest.Test(t, func(t *testing.T) {
+		fs, k := vfs.NewMem(), specimenQueues[0]
+		s := new(quorum).start(t, fs, func(*Options) {})
+		for i := range count {
+			m := testMessage(k.Topic, k.QueueID, fmt.Sprint(i))
+			m.Properties = []byte("TAGS\x01t\x02")
+			mustPut(t, s, m)
+		}
+		awaitDispatch(t, s)
+		for bit := 31; bit < 64; bit++ {
+			flip := func() {
+				require.NoError(t, fs.Corrupt(k.Dir("/store/consumequeue")+"/"+mapped.OffsetFileName(0),
+					int64((flipped+1)*queue.RefBytes-1-bit/8), 1, func(b []byte) { b[0] ^= 1 << (bit % 8) }))
+			}
+			flip()
+			var r reader
+			r.readFor(s, k, time.Minute)
+			require.Equal(t, count, r.count, "bit %d", bit)
+			flip()
+		}
+	})
+}
+
 // What a zeroed sector leaves of an address is that of the first unit. The queue's end is rebuilt behind such an entry.
 func TestZeroedSectorOfAQueueGivesNoEntryTheUnitOfAnother(t *testing.T) {
 	const cutAt = 3 * commitlog.SectorBytes // in the middle of a tags code
