@@ -80,12 +80,15 @@ func TestPassingReadErrorLosesNoRecordToASalvagedCopy(t *testing.T) {
 	})
 }
 
+// oneSegmentInStore puts the archive where the offline tools look for it.
+func oneSegmentInStore(o *Options, b *testBucket) {
+	b.Root, o.Compaction.SegmentBytes = "/s/"+CompactedDir, 1<<20
+}
+
 func TestRepairKeepsTheRecordsBesideABadSectorOfASegment(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		disk, inStore := vfs.NewMem(), func(o *Options, b *testBucket) {
-			b.Root, o.Compaction.SegmentBytes = "/s/"+CompactedDir, 1<<20
-		}
-		s := openArchived(t, disk, "/s", compacting, keepingAll, inStore)
+		disk := vfs.NewMem()
+		s := openArchived(t, disk, "/s", compacting, keepingAll, oneSegmentInStore)
 		values := s.fill("T", "m", 40)
 		require.True(t, s.expire())
 		file, records, lost := s.segments("T")[0], s.requireValues("T", values), 0
@@ -103,18 +106,24 @@ func TestRepairKeepsTheRecordsBesideABadSectorOfASegment(t *testing.T) {
 		})
 		require.NoError(t, err)
 		require.Empty(t, report.Findings)
-		openArchived(t, disk, "/s", compacting, keepingAll, inStore).requireValues("T", values[lost:])
+		openArchived(t, disk, "/s", compacting, keepingAll, oneSegmentInStore).requireValues("T", values[lost:])
 	})
+}
+
+// archivedAndInLog has archived the values of T, which the log has too.
+func archivedAndInLog(t *testing.T) (s archived, disk *vfs.MemFS, values []string) {
+	disk = vfs.NewMem()
+	s = openArchived(t, disk, "/s", compacting, keepingAll)
+	values = s.fill("T", "t", 10)
+	s.fill("Other", "o", 100)
+	require.NoError(t, s.Flush())
+	require.NoError(t, s.Backfill().Prepare(s.MaxPhyOffset(), false))
+	return s, disk, values
 }
 
 func TestUnreadableSegmentIsWrittenAgainFromTheLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		disk := vfs.NewMem()
-		s := openArchived(t, disk, "/s", compacting, keepingAll)
-		values := s.fill("T", "t", 10)
-		s.fill("Other", "o", 100)
-		require.NoError(t, s.Flush())
-		require.NoError(t, s.Backfill().Prepare(s.MaxPhyOffset(), false))
+		s, disk, values := archivedAndInLog(t)
 		require.NoError(t, disk.Spoil(s.segments("T")[0], 0))
 		require.True(t, s.expire())
 		s.requireValues("T", values)
@@ -124,12 +133,7 @@ func TestUnreadableSegmentIsWrittenAgainFromTheLog(t *testing.T) {
 func TestPassingReadErrorLosesNoRecordThatIsDamagedInTheLog(t *testing.T) {
 	for _, damaged := range []QueueOffset{0, 2, 9} {
 		synctest.Test(t, func(t *testing.T) {
-			disk := vfs.NewMem()
-			s := openArchived(t, disk, "/s", compacting, keepingAll)
-			values := s.fill("T", "t", 10)
-			s.fill("Other", "o", 100)
-			require.NoError(t, s.Flush())
-			require.NoError(t, s.Backfill().Prepare(s.MaxPhyOffset(), false))
+			s, disk, values := archivedAndInLog(t)
 			file, body := s.segments("T")[0], int64(s.QueueEntries("T", 0, damaged, 1)[0].PhyOffset)+100
 			require.NoError(t, disk.Corrupt("/s/commitlog/00000000000000000000", body, 1, func(b []byte) { b[0] ^= 1 }))
 			require.NoError(t, disk.Spoil(file, 0))
@@ -144,10 +148,8 @@ func TestPassingReadErrorLosesNoRecordThatIsDamagedInTheLog(t *testing.T) {
 
 func TestRepairKeepsNoRecordWhosePropertiesAreOnABadSector(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		disk, inStore := vfs.NewMem(), func(o *Options, b *testBucket) {
-			b.Root, o.Compaction.SegmentBytes = "/s/"+CompactedDir, 1<<20
-		}
-		s := openArchived(t, disk, "/s", compacting, keepingAll, inStore)
+		disk := vfs.NewMem()
+		s := openArchived(t, disk, "/s", compacting, keepingAll, oneSegmentInStore)
 		values := s.fill("T", strings.Repeat("k", 600), 20)
 		require.True(t, s.expire())
 		file, records := s.segments("T")[0], s.requireValues("T", values)
@@ -166,7 +168,7 @@ func TestRepairKeepsNoRecordWhosePropertiesAreOnABadSector(t *testing.T) {
 				kept = append(kept, values[i])
 			}
 		}
-		openArchived(t, disk, "/s", compacting, keepingAll, inStore).requireValues("T", kept)
+		openArchived(t, disk, "/s", compacting, keepingAll, oneSegmentInStore).requireValues("T", kept)
 	})
 }
 

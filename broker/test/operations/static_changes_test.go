@@ -108,6 +108,15 @@ func TestResetDoesNotStrikeAgainAtAMove(t *testing.T) {
 	require.Equal(t, []string{"d"}, Bodies(t, answer))
 }
 
+func requireOneReplay(f *fleet, c *StaticCluster) {
+	f.Helper()
+	got, end := c.B.PullOn(1, 0)
+	require.Equal(f, []string{"a", "b", "c", "d"}, got)
+	Elapse(5 * time.Second)
+	again, _ := c.B.PullOn(1, end)
+	require.Empty(f, again)
+}
+
 // The former leader's upkeep hands on the resets that it finds, and may find one that a request is passing on.
 func TestResetRightAfterAMoveStrikesOnce(t *testing.T) {
 	for wait := time.Duration(0); wait < time.Second; wait += 200 * time.Millisecond {
@@ -116,11 +125,7 @@ func TestResetRightAfterAMoveStrikesOnce(t *testing.T) {
 			c := moveWithBacklog(StaticClusterOf(f.T, f.a, f.b))
 			f.setup.Network.SetHook(func(_, _ netip.AddrPort, _ int) mem.Fate { return mem.Fate{Delay: 25 * time.Millisecond} })
 			resetBoth(c, 0)
-			got, end := c.B.PullOn(1, 0)
-			require.Equal(f, []string{"a", "b", "c", "d"}, got)
-			Elapse(5 * time.Second)
-			again, _ := c.B.PullOn(1, end)
-			require.Empty(f, again, "after %v", wait)
+			requireOneReplay(f, c)
 		})
 	}
 }
@@ -137,11 +142,7 @@ func TestResetRightAfterAMoveStrikesOnceBesideResetsOfAnotherGroup(t *testing.T)
 				&codec.ResetOffsetRequestHeader{Group: "other", Topic: "T", QueueID: -1, Timestamp: -1}, nil)
 		}
 		Permitted(f.T, <-answer)
-		got, end := c.B.PullOn(1, 0)
-		require.Equal(f, []string{"a", "b", "c", "d"}, got)
-		Elapse(5 * time.Second)
-		again, _ := c.B.PullOn(1, end)
-		require.Empty(f, again)
+		requireOneReplay(f, c)
 	})
 }
 
