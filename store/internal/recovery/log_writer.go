@@ -138,8 +138,10 @@ func (w *logWriter) markLost(d *logDamage) error {
 func (w *logWriter) writeTombstones(d *logDamage) error {
 	start := w.FileStart(d.From)
 	return mapped.EditFile(w.FS, w.Path(d.From), func(f vfs.File) error {
-		if err := w.clearUnreadable(f, d); err != nil {
-			return err
+		if d.unreadable {
+			if err := w.clearPages(f, d.Range); err != nil {
+				return err
+			}
 		}
 		for _, l := range d.records {
 			err := l.Tombstones(d.storeTimestamp, w.o.AppendPropCRC, func(p int64, b []byte) error {
@@ -154,11 +156,11 @@ func (w *logWriter) writeTombstones(d *logDamage) error {
 	})
 }
 
-// clearUnreadable overwrites the pages of unreadable damage whole. To write a part of a page the kernel must read it.
-func (w *logWriter) clearUnreadable(f vfs.File, d *logDamage) error {
-	start := w.FileStart(d.From)
-	pos := (d.From - start + vfs.PageSize - 1) / vfs.PageSize * vfs.PageSize
-	for end := (d.To - start) / vfs.PageSize * vfs.PageSize; d.unreadable && pos < end; {
+// clearPages overwrites the whole pages in an unreadable range. To write a part of a page the kernel must read it.
+func (w *logWriter) clearPages(f vfs.File, r base.Range) error {
+	start := w.FileStart(r.From)
+	pos := (r.From - start + vfs.PageSize - 1) / vfs.PageSize * vfs.PageSize
+	for end := (r.To - start) / vfs.PageSize * vfs.PageSize; pos < end; {
 		n := pieceBytes(pos, end-pos, mapped.HugeZeroPiece)
 		if err := mapped.WriteZeros(f, pos, n); err != nil {
 			return err

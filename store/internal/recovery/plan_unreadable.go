@@ -26,9 +26,7 @@ func (in *Inspection) planUnreadable(w *logWriter) (steps []Step) {
 		}
 		found := logFinding(&w.FileSet, DamagedLog, page, commitlog.ErrUnreadable.Error(), "overwrite it with zeros")
 		steps = append(steps, Step{[]Finding{found}, func() error {
-			return mapped.EditFile(w.FS, w.Path(page.From), func(f vfs.File) error {
-				return w.clearUnreadable(f, &logDamage{Range: page, unreadable: true})
-			})
+			return mapped.EditFile(w.FS, w.Path(page.From), func(f vfs.File) error { return w.clearPages(f, page) })
 		}})
 	}
 	return steps
