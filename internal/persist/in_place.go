@@ -3,6 +3,7 @@ package persist
 import (
 	"errors"
 	"fmt"
+	"sync"
 	"syscall"
 
 	"skylark/internal/vfs"
@@ -13,6 +14,9 @@ type InPlace[T any] struct {
 	File[T]
 	Size int64 // of Main, which is padded with zeros
 	open [2]vfs.File
+	// replacing is set until a replacement has succeeded. After one that failed, the open file may have lost its name.
+	replacing [2]bool
+	swap      sync.Mutex // keeps a part open while Sync uses it
 }
 
 // Overwrite stores data at the start of Main, and then in Copy. It replaces a part that has a bad sector, where the kernel
@@ -25,7 +29,11 @@ func (f *InPlace[T]) Overwrite(data []byte) (err error) {
 				return err
 			}
 		}
-		if _, err = f.open[i].WriteAt(data, 0); errors.Is(err, syscall.EIO) {
+		if !f.replacing[i] {
+			_, err = f.open[i].WriteAt(data, 0)
+			f.replacing[i] = errors.Is(err, syscall.EIO)
+		}
+		if f.replacing[i] {
 			err = f.replace(i, f.Path+part, data, sizes[i])
 		}
 		if err != nil {
@@ -46,12 +54,18 @@ func (f *InPlace[T]) replace(i int, name string, data []byte, size int64) error 
 	if err != nil {
 		return err
 	}
-	file, f.open[i] = f.open[i], file
+	f.swap.Lock()
+	defer f.swap.Unlock()
+	file, f.open[i], f.replacing[i] = f.open[i], file, false
 	return file.Close()
 }
 
-// Sync makes the last Overwrite durable in Main. After a power cut, Copy may be older.
-func (f *InPlace[T]) Sync() error { return f.open[0].Sync() }
+// Sync makes the last Overwrite durable in Main. After a power cut, Copy may be older. It may run beside a later Overwrite.
+func (f *InPlace[T]) Sync() error {
+	f.swap.Lock()
+	defer f.swap.Unlock()
+	return f.open[0].Sync()
+}
 
 // Close closes the parts. A later Overwrite opens them again.
 func (f *InPlace[T]) Close() (err error) {

@@ -75,7 +75,8 @@ const (
 // checkpointFile is the file; made at the first write. Its copy needs no sync: an older checkpoint only repeats messages.
 type checkpointFile struct{ persist.InPlace[[]byte] }
 
-func newCheckpointFile(fsys vfs.FS, name string) (cf checkpointFile) {
+func newCheckpointFile(fsys vfs.FS, name string) *checkpointFile {
+	cf := new(checkpointFile)
 	cf.FS, cf.Path, cf.Size = fsys, name, checkpointFileBytes
 	cf.Parse = func(b []byte) ([]byte, error) { return b, nil } // load judges numbers, mark and seal separately
 	return cf

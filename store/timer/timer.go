@@ -198,7 +198,7 @@ type TimerMessageStore struct {
 	cpMu         sync.Mutex    // the file of the checkpoint
 	broken       bool          // a sync failed: no checkpoint is written any more
 	savedMetrics time.Time     // when the counts were written
-	cf           checkpointFile
+	cf           *checkpointFile
 	wf           wheelFile
 
 	// The last progress record, and the slots in use then; guarded by flushMu.
