@@ -96,13 +96,17 @@ func (cf *checkpointFile) load() (c Checkpoint, m mark, damaged bool, err error)
 	m = parseMark(b)
 	sealed, sl := parseSeal(b)
 	if !sl.present {
-		sealed, sl = parseSeal(cf.Read(persist.Copy).Value)
+		b = cf.Read(persist.Copy).Value
+		sealed, sl = parseSeal(b)
 	}
 	if file.Err != nil && !(sl.present && badSector(file.Err)) {
 		return c, m, false, fmt.Errorf("timer: %w", file.Err)
 	}
 	if !sl.present || c != sealed && (m.valid || c.succeeds(&sealed)) {
 		return c, m, false, nil // written by a broker that knows no seals
+	}
+	if copied := parseMark(b); !m.valid && !copied.quiet { // the copy may be older, so it cannot say that nothing followed
+		m = copied
 	}
 	m.seal = sl
 	return sealed, m, c != sealed, nil

@@ -346,6 +346,36 @@ func TestABadSectorInTheFilesOfAStoppedServiceLosesAndRepeatsNothing(t *testing.
 	}
 }
 
+// The copy also has the mark, which tells where to look for the deliveries since the checkpoint.
+func TestACheckpointThatIsLostAfterAKillRepeatsNothing(t *testing.T) {
+	const name = "/data/config/timercheck"
+	for how, lose := range map[string]func(*vfs.MemFS){
+		"unreadable": func(disk *vfs.MemFS) { require.NoError(t, disk.Spoil(name, 0)) },
+		"zeroed": func(disk *vfs.MemFS) {
+			require.NoError(t, disk.Corrupt(name, 0, checkpointFileBytes, func(b []byte) { clear(b) }))
+		},
+	} {
+		t.Run(how, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				disk := newFS(t)
+				s := open(t, setup{fs: disk})
+				s.put("m", 5*time.Second)
+				for len(s.delivered()) == 0 {
+					after(10 * time.Millisecond)
+				}
+				disk = disk.CloneAll()
+				s.kill()
+				lose(disk)
+				s = open(t, setup{fs: disk})
+				defer s.stop()
+				after(5 * time.Second)
+				require.Equal(t, []string{"m"}, s.delivered())
+				require.Zero(t, s.count("T"))
+			})
+		})
+	}
+}
+
 // Without a checkpoint every timer message in the log would be delivered again, and a read error may pass.
 func TestAnUnreadableCheckpointWithoutACopyIsRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
