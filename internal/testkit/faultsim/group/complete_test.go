@@ -346,6 +346,9 @@ func TestNewDiskGetsTheSegmentsAfterOneThatNoMemberCanRead(t *testing.T) {
 				if copier.process.ready() == nil {
 					a.fatalf("%v is ready although it lacks a segment", copier)
 				}
+				if _, err := copier.disk.Stat("/store/logGap"); err != nil {
+					a.fatalf("%v has closed its gap although it lacks a segment", copier)
+				}
 				sure(0, master.disk.Spoil(master.segments(name)[1])) // the error passes
 				a.awaitComplete(copier)
 				a.expectAfterWaits()
