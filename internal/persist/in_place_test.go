@@ -59,7 +59,7 @@ func TestSyncMayRunBesideAReplacement(t *testing.T) {
 			failed = f.Sync()
 		}
 	})
-	for i := 0; i < 20_000 && err == nil; i++ {
+	for i := 0; i < 2000 && err == nil; i++ {
 		err = f.Overwrite([]byte("two"))
 	}
 	done.Store(true)

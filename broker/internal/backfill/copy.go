@@ -20,8 +20,9 @@ const (
 	chunkBytes = 512 << 10
 	// chunksInFlight hide the round trip.
 	chunksInFlight = 4
-	// maxRefusals in a row end the copy from a member, so that a failing disk does not delay the copy from the next one.
-	maxRefusals = 8
+	// moreRefusals than in the last round end the copy from a member, so that a failing disk does not delay the copy from
+	// the next one. If no other has those segments, each round gets further.
+	moreRefusals = 8
 )
 
 var errNoRoom = errors.New("the disk of this replica is full or has failed")
@@ -36,16 +37,17 @@ func (svc *Service) copyFrom(ctx context.Context, p *peer, gap store.LogGap, sal
 	if err != nil {
 		return err
 	}
-	if svc.remaining.Store(sizeOf(wants)); slices.ContainsFunc(wants, isMissing) {
+	if svc.remaining.Store(sizeOf(wants)); slices.ContainsFunc(wants, isMissing) && p.refusals == 0 {
 		svc.o.Log.Info("archived messages are copied", "remote", p.addr, "segments", len(wants), "bytes", sizeOf(wants))
 	}
 	var buffers [2][]byte
 	var writing errgroup.Group
-	var refusal error               // the first one
-	var refused []store.ArchiveWant // since the last download
-	p.damaged = false
+	var refusal error // the first one
+	var lastRefused store.ArchiveWant
+	limit := p.refusals + moreRefusals
+	p.damaged, p.refusals = false, 0
 	for i, w := range wants {
-		if n := len(refused); n == maxRefusals || n > 0 && svc.fill.DependsOn(w, refused[n-1]) {
+		if p.refusals == limit || refusal != nil && svc.fill.DependsOn(w, lastRefused) {
 			continue
 		}
 		object := slices.Grow(buffers[i%2][:0], int(w.Size()))[:w.Size()]
@@ -56,13 +58,12 @@ func (svc *Service) copyFrom(ctx context.Context, p *peer, gap store.LogGap, sal
 		failed := svc.download(ctx, p.addr, w.Segment(), object)
 		if err := writing.Wait(); err == nil && client.IsResponse(failed, codec.RespQueryNotFound) {
 			if !svc.fill.PutOff(w) {
-				refusal, refused = cmp.Or(refusal, failed), append(refused, w)
+				refusal, lastRefused, p.refusals = cmp.Or(refusal, failed), w, p.refusals+1
 			}
 			continue
 		} else if err = cmp.Or(failed, err); err != nil {
 			return err
 		}
-		refused = nil
 		writing.Go(func() error {
 			err := svc.fill.Take(w, object, salvage)
 			if store.IsCorrupt(err) {

@@ -35,6 +35,7 @@ type peer struct {
 	deferred bool // it runs, but cannot do that before it has caught up with a master or was upgraded
 	listed   bool // in this round
 	damaged  bool // it has sent a damaged segment in this round
+	refusals int  // the segments that it could not read in the last copy
 }
 
 func (p *peer) foreign() bool { return errors.Is(p.err, ErrForeign) }

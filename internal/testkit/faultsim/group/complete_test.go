@@ -357,6 +357,25 @@ func TestNewDiskGetsTheSegmentsAfterOneThatNoMemberCanRead(t *testing.T) {
 	}
 }
 
+func TestNewDiskGetsTheLastSegmentAfterManyThatNoMemberCanRead(t *testing.T) {
+	withArchives(t, majority, func(a *archives, master *machine) {
+		a.archived(master, 100)
+		elapse(10 * time.Minute)
+		copier, count := a.others(master)[0], len(master.segments(reservedTopic))
+		for _, m := range a.others(copier) {
+			for _, file := range m.segments(reservedTopic)[:count-1] {
+				sure(0, m.disk.Spoil(file, 0))
+			}
+		}
+		copier.wipe()
+		copier.start()
+		elapse(time.Minute)
+		if got, _ := copier.disk.List("/store/compacted/" + reservedTopic + "/0"); len(got) != 1 || count < 10 {
+			a.failf("copy: %v has %d of %d segments, want 1 of at least 10", copier, len(got), count)
+		}
+	})
+}
+
 func TestSegmentThatNoMemberCanMendHoldsUpNothingElse(t *testing.T) {
 	for name, spoil := range map[string]func(m *machine, file string) error{
 		"unreadable": func(m *machine, file string) error { return m.disk.Spoil(file, 0) },
