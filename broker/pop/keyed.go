@@ -211,10 +211,18 @@ func (s *Service) trimKeyed(t *table, q *queue) {
 		}
 	})
 	for offsets := range slices.Chunk(gone, keyedPerRecord) {
-		if _, err := s.changeKeyed(t, q, &keyorder.Change{Op: keyorder.Ack, Finished: offsets}); err != nil {
+		if _, err := s.removeKeyed(t, q, offsets); err != nil {
 			return
 		}
 	}
+}
+
+// removeKeyed makes the change of keyorder.Queue.Remove, and returns what that has finished. Called with q.mu.
+func (s *Service) removeKeyed(t *table, q *queue, offsets []codec.QueueOffset) ([]codec.QueueOffset, error) {
+	var c keyorder.Change
+	t.withKeyed(q.queueKey, func(k *keyorder.Queue) { c = k.Remove(offsets) })
+	_, err := s.changeKeyed(t, q, &c)
+	return c.Finished, err
 }
 
 // outlivesLog reports whether a master's log no longer tells a new replica which messages are unfinished.

@@ -214,23 +214,22 @@ func (s *Service) readPicked(resp *Response, q *queue, offsets []codec.QueueOffs
 	return taken, gone, nil
 }
 
-// takeKeyed delivers messages. A pop without order gets them with a check point, which ends their order.
+// takeKeyed delivers messages, and finishes those that cannot be had any more.
 func (s *Service) takeKeyed(resp *Response, set *Settings, q *queue, offsets []codec.QueueOffset) error {
 	t, req, before := resp.table, resp.req, len(resp.Body)
 	taken, gone, err := s.readPicked(resp, q, offsets)
-	c := keyorder.Change{Op: keyorder.Deliver, Finished: gone, Offsets: taken.offsets, Time: resp.PopTime,
-		Millis: req.Invisible, Attempt: keyorder.AttemptOf(req.AttemptID)}
-	if len(taken.offsets) > 0 {
+	if resp.stuck = len(gone)+len(taken.offsets) == 0 && !resp.full; err == nil && len(gone) > 0 {
+		resp.Body = resp.Body[:before] // it may have acknowledged messages that need not come again now
+		gone, err = s.removeKeyed(t, q, gone)
+		offsets = slices.DeleteFunc(offsets, func(at codec.QueueOffset) bool { return slices.Contains(gone, at) })
+		if err != nil || len(offsets) == 0 {
+			return err
+		}
+		return s.takeKeyed(resp, set, q, offsets)
+	}
+	if err == nil && len(taken.offsets) > 0 {
 		taken.start = taken.offsets[0]
-	}
-	if err == nil && !req.Order && len(taken.offsets) > 0 {
-		ck, d := s.checkPointFor(resp, q, &taken), t.lock(brokerQueue{queueKey: q.queueKey}, true)
-		ck.Suspend, c = new(false), keyorder.Change{Op: keyorder.Ack, Finished: append(gone, taken.offsets...)}
-		_, err = s.record(d, &ck, s.openNow(&ck, resp.ReviveQID, false))
-		d.Unlock()
-	}
-	if resp.stuck = len(gone)+len(taken.offsets) == 0 && !resp.full; err == nil && len(gone)+len(taken.offsets) > 0 {
-		_, err = s.changeKeyed(t, q, &c)
+		err = s.recordKeyed(resp, q, &taken)
 	}
 	if err != nil || len(taken.offsets) == 0 {
 		resp.Body = resp.Body[:before]
@@ -246,6 +245,23 @@ func (s *Service) takeKeyed(resp *Response, set *Settings, q *queue, offsets []c
 	}
 	s.addTaken(resp, set, q, &taken, before)
 	return nil
+}
+
+// recordKeyed records a delivery. A pop without order gets a check point, which ends the order of its messages.
+func (s *Service) recordKeyed(resp *Response, q *queue, taken *selection) (err error) {
+	t, req := resp.table, resp.req
+	if req.Order {
+		_, err = s.changeKeyed(t, q, &keyorder.Change{Op: keyorder.Deliver, Offsets: taken.offsets, Time: resp.PopTime,
+			Millis: req.Invisible, Attempt: keyorder.AttemptOf(req.AttemptID)})
+		return err
+	}
+	ck, d := s.checkPointFor(resp, q, taken), t.lock(brokerQueue{queueKey: q.queueKey}, true)
+	ck.Suspend = new(false)
+	_, err = s.record(d, &ck, s.openNow(&ck, resp.ReviveQID, false))
+	if d.Unlock(); err == nil {
+		_, err = s.removeKeyed(t, q, taken.offsets)
+	}
+	return err
 }
 
 // heldBy returns those of a request's queues in which an earlier one with the same attempt id has taken messages.

@@ -15,7 +15,8 @@ type Op int64
 const (
 	// Add appends Added, and moves Next on.
 	Add Op = iota + 1
-	// Deliver gives the messages to a consumer. It ends the earlier delivery of their keys.
+	// Deliver gives the messages to a consumer. It ends the earlier delivery of their keys. Its Finished come from
+	// Queue.Remove.
 	Deliver
 	// Ack notes acks that depend on earlier messages.
 	Ack
@@ -71,6 +72,9 @@ func (q *Queue) Apply(c *Change, p codec.PhyOffset, visible int64) *Queue {
 	q.Next = max(q.Next, c.Next)
 	for _, at := range c.Finished {
 		if m := q.Find(at); m != nil {
+			if c.Op == Deliver && m.Pop != nil && !m.Acked { // its consumer may have stopped at it
+				m.Pop.ended = true
+			}
 			q.finish(m)
 		}
 	}

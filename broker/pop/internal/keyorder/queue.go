@@ -218,6 +218,26 @@ func (q *Queue) Acknowledge(messages []*Message) Change {
 	return c
 }
 
+// Remove returns the change that finishes messages without an ack, and the acknowledged ones that have waited only for
+// those. offsets must ascend.
+func (q *Queue) Remove(offsets []codec.QueueOffset) Change {
+	c := Change{Op: Deliver, Finished: slices.Clone(offsets)}
+	for _, at := range offsets {
+		m := q.Find(at)
+		if m == nil || !q.IsFirst(m) {
+			continue
+		}
+		for m = m.Later(); m != nil; m = m.Later() {
+			if _, listed := slices.BinarySearch(offsets, m.Offset); !listed && !m.Acked {
+				break
+			} else if !listed {
+				c.Finished = append(c.Finished, m.Offset)
+			}
+		}
+	}
+	return c
+}
+
 // Rank implements indexheap.Item.
 func (m *Message) Rank() int64 { return m.rank }
 
