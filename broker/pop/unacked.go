@@ -33,22 +33,24 @@ func (u *Unacked) add(at codec.QueueOffset) {
 // Unacked covers the messages from an offset on, of one group or with "" of all. It may wait for the disk.
 func (s *Service) Unacked(group string, from codec.QueueOffset) map[GroupQueue]Unacked {
 	out := map[GroupQueue]Unacked{}
-	add := func(q GroupQueue, at codec.QueueOffset, ordered bool) {
-		if at < from {
-			return
+	add := func(k queueKey, offsets []codec.QueueOffset, ordered bool) {
+		q, first := GroupQueue{k.topic, k.group, k.queueID}, from
+		if st, ok := s.o.Store.(*store.MessageStore); ok && st.Horizon(k.topic).Before > 0 { // hidden messages do not return
+			first = max(first, st.MinOffset(k.topic, k.queueID))
 		}
-		u := out[q]
-		u.Ordered = ordered
-		u.add(at)
-		out[q] = u
+		for _, at := range offsets {
+			if u := out[q]; at >= first {
+				u.Ordered = ordered
+				u.add(at)
+				out[q] = u
+			}
+		}
 	}
 	for k, offsets := range s.openOffsets(group) {
-		for _, at := range offsets {
-			add(GroupQueue{k.topic, k.group, k.queueID}, at, false)
-		}
+		add(k, offsets, false)
 	}
 	s.addKeyed(out, group, from)
-	ahead := map[queueKey][]int64{}
+	ahead, open := map[queueKey][]int64{}, map[queueKey][]codec.QueueOffset{}
 	s.order.each(func(k queueKey, o *orderInfo) {
 		q := GroupQueue{k.topic, k.group, k.queueID}
 		u, changed := out[q] // the group has changed its kind
@@ -56,15 +58,16 @@ func (s *Service) Unacked(group string, from codec.QueueOffset) map[GroupQueue]U
 			return
 		}
 		committed, _ := s.o.Offsets.Query(k.group, k.topic, k.queueID)
-		for _, at := range o.openFrom(committed) {
-			if !changed {
-				add(q, at, true)
-			}
+		if !changed {
+			open[k] = o.openFrom(committed)
 		}
 		if acked := o.ackedFrom(committed); len(acked) > 0 {
 			ahead[k] = acked
 		}
 	})
+	for k, offsets := range open { // without the lock, since it may read the disk
+		add(k, offsets, true)
+	}
 	for k, acked := range ahead {
 		q, first := GroupQueue{k.topic, k.group, k.queueID}, max(s.committed(k), s.o.Store.MinOffset(k.topic, k.queueID))
 		u, ok := out[q]

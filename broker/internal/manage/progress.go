@@ -176,10 +176,6 @@ func (svc *Service) progress(key pop.GroupQueue, open unacked, ages bool) insigh
 			q.FirstUnacked = new(u.First)
 		}
 	}
-	if ok && svc.o.Store.Horizon(topic).Before > 0 { // hidden messages do not return
-		first := svc.MinOffset(topic, id)
-		ok, u.Count, u.First = u.First >= first || u.Last >= first, unackedIn(u, first, q.End), max(u.First, first)
-	}
 	if ok {
 		q.Popped, q.Ordered, q.FirstUnacked = true, u.Ordered, new(u.First)
 		if u.Ordered { // the offset waits for the acks

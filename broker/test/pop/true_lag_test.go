@@ -102,3 +102,20 @@ func TestOpenOrderedMessageIsInFlightWhateverIsAcknowledgedAfterIt(t *testing.T)
 		}
 	}
 }
+
+// Five open messages are purged. Of the three after them, the last one may be open too.
+func TestLagLeavesOutOpenMessagesThatWerePurged(t *testing.T) {
+	for name, want := range map[string]int64{"none is left": 0, "one is left": 1} {
+		t.Run(name, func(t *testing.T) {
+			eachKindOfPop(t, func(t *testing.T, b *Instance, take func(*Instance, int) []Popped) {
+				Elapse(time.Second)
+				between := time.Now().UnixMilli()
+				b.SendKeyed("f:5", "g:6", "h:7")
+				ackEach(b, take(b, 8)[5:8-want])
+				Permitted(t, b.Purge("T", between))
+				require.Equal(t, want, b.LagOf("g"))
+				require.Zero(t, new(firstQueue(b)).Ready())
+			})
+		})
+	}
+}
