@@ -61,11 +61,15 @@ func (s *Service) anyMovedBack() bool {
 
 // hasOrder reports whether a queue has an order of either scope. It waits for no lock that is held during I/O.
 func (s *Service) hasOrder(k queueKey) bool {
+	return s.IsKeyed(GroupQueue{k.topic, k.group, k.queueID}) || s.order.get(k) != nil
+}
+
+// IsKeyed reports whether a queue has an order by key. It waits for no lock that is held during I/O.
+func (s *Service) IsKeyed(q GroupQueue) bool {
 	t := s.table.Load()
 	t.mu.RLock()
-	keyed := t.keyed[t.queues[brokerQueue{queueKey: k}]]
-	t.mu.RUnlock()
-	return keyed || s.order.get(k) != nil
+	defer t.mu.RUnlock()
+	return t.keyed[t.queues[brokerQueue{queueKey: queueKey{q.Topic, q.Group, q.QueueID}}]]
 }
 
 // followMove completes Committed. Called with q.mu.

@@ -36,6 +36,22 @@ func (svc *Service) Commit(c clients.Peer, h *codec.UpdateConsumerOffsetRequestH
 	return err
 }
 
+// RewindsKeys reports whether a commit goes back in a queue that is ordered by key.
+func (svc *Service) RewindsKeys(h *codec.UpdateConsumerOffsetRequestHeader) bool {
+	at, _ := svc.o.Offsets.Query(h.ConsumerGroup, h.Topic, h.QueueID)
+	return h.CommitOffset < at && svc.o.Pop.IsKeyed(queueOf(h))
+}
+
+// CommitRewind is Commit for such a one, and may wait for the disk. The log must show the end of the order before the commit
+// is confirmed, or a new master would move the group on to where that order stands.
+func (svc *Service) CommitRewind(c clients.Peer, h *codec.UpdateConsumerOffsetRequestHeader, oneway bool) error {
+	err := svc.Commit(c, h, oneway)
+	if err == nil {
+		svc.o.Pop.Moved(h.Topic, h.ConsumerGroup, h.QueueID, h.CommitOffset)
+	}
+	return err
+}
+
 // isTool reports whether a commit seems to come from no consumer.
 func (svc *Service) isTool(c clients.Peer, group string, oneway bool) bool {
 	members := svc.o.Consumers.Get(group)

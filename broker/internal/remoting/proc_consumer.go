@@ -48,10 +48,10 @@ func sentOneway(r *rpc.Request) bool {
 	return r.Cmd.Flag&(codec.FlagOneway|codec.FlagRelayedOneway) != 0
 }
 
-// commits serves those of clients on the event loop. A slave's may have to write a group.
+// commits serves those of clients on the event loop. A slave's may have to write a group, and a rewind a record.
 func (p *consumerProcessor) commits(o *Options) reqtable.Handler {
-	return onLoopIf(withHeader(progress(o, p.commit)), func(r *rpc.Request, _ *codec.UpdateConsumerOffsetRequestHeader) bool {
-		return r.Cmd.Get(tablesync.ExtFromSlave) == ""
+	return onLoopIf(withHeader(progress(o, p.commit)), func(r *rpc.Request, h *codec.UpdateConsumerOffsetRequestHeader) bool {
+		return r.Cmd.Get(tablesync.ExtFromSlave) == "" && !p.consume.RewindsKeys(h)
 	})
 }
 
@@ -68,6 +68,9 @@ func (p *consumerProcessor) commit(r *rpc.Request, h *codec.UpdateConsumerOffset
 		return result(err)
 	}); ok {
 		return resp
+	}
+	if !r.OnLoop() && p.consume.RewindsKeys(h) {
+		return result(p.consume.CommitRewind(c, h, oneway))
 	}
 	return result(p.consume.Commit(c, h, oneway))
 }
