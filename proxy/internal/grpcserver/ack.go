@@ -12,7 +12,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"skylark/codec"
+	"skylark/internal/protocol"
 	"skylark/internal/shared/backend"
+	"skylark/internal/shared/resperr"
 )
 
 var errExpired = refuse(v2.Code_INVALID_RECEIPT_HANDLE, "receipt_handle is expired")
@@ -159,6 +161,11 @@ func (s *Server) forwardToDeadLetters(c *call, req *v2.ForwardMessageToDeadLette
 	d, l, err := s.claim(c, n.topic, n.group, req.ReceiptHandle)
 	if err == nil || errors.Is(err, errExpired) { // as in Java; SDKs repeat the request until it succeeds
 		err = s.deadLetter(c, &d, req.MessageId)
+	}
+	// Nothing is left to copy. Unlike an ack, a release loses nothing if the broker can still deliver the message.
+	if resperr.CauseOf(err) == protocol.Expired {
+		s.release(&c.Call, &d, 0, failed)
+		err = nil
 	}
 	if l.finish(err); err == nil && s.o.Backend.Traced(n.topic) {
 		s.traceOutcome(c, n.group, req.MessageId, req.ReceiptHandle, false)
