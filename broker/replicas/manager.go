@@ -260,7 +260,7 @@ func (m *Manager) look() {
 	}
 	m.nextLook = m.now.Add(lookPause)
 	if m.leader != "" {
-		m.nextLook = m.now.Add(m.o.SyncControllerMetadataPeriod)
+		m.nextLook = m.now.Add(m.lookPeriod())
 	}
 	for _, addr := range m.o.Controllers {
 		if m.looks[addr] == 0 {

@@ -76,6 +76,18 @@ func (m *Manager) controllersVote() bool {
 		func(addr string) bool { return !m.votes.controllers[addr] })
 }
 
+// lookPeriod is how often the controllers are asked who leads, while that is known. The majority rule waits for the first
+// answer of each, so one that starts late must be noticed soon.
+func (m *Manager) lookPeriod() time.Duration {
+	if m.votes.enabled && slices.ContainsFunc(m.o.Controllers, func(addr string) bool {
+		_, answered := m.votes.controllers[addr]
+		return !answered
+	}) {
+		return min(m.o.SyncControllerMetadataPeriod, m.o.HeartbeatInterval)
+	}
+	return m.o.SyncControllerMetadataPeriod
+}
+
 // publishVoters passes the voters to the replication if they have changed.
 func (m *Manager) publishVoters() {
 	var voters []int64

@@ -77,6 +77,31 @@ func TestRestartedControllerLeavesTheQuorumIntact(t *testing.T) {
 	}
 }
 
+// A broker counts on votes only when every controller has answered it. Until then it would drop both slaves too.
+func TestControllerThatStartsAfterTheBrokersCompletesTheQuorumAtOnce(t *testing.T) {
+	t.Parallel()
+	for _, late := range []time.Duration{0, 5 * time.Second} {
+		t.Run(late.String(), func(t *testing.T) {
+			run(t, 1, 3, majority+syncFlush, func(r *rig) {
+				r.awaitService()
+				r.controllers[2].kill()
+				for _, m := range r.brokers {
+					m.stop()
+					m.start()
+					r.awaitSync()
+				}
+				old := r.settledMaster()
+				elapse(late)
+				r.controllers[2].start()
+				elapse(time.Second)
+				r.delayLog(old, forever)
+				defer r.observer.begin(old, r.newMessage(plain, probeTopic, 0).request())()
+				r.expectSuccessor(old, outageLimit)
+			})
+		})
+	}
+}
+
 func TestLeaderThatHearsOneSlaveOfAnUnreachableMasterGivesWay(t *testing.T) {
 	t.Parallel()
 	for _, port := range []uint16{replicationPort, brokerPort} {
