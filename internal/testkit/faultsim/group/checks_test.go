@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"skylark/broker/lock"
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/vfs"
@@ -139,10 +140,10 @@ func (r *rig) expectEqualReplicas(master *machine) {
 }
 
 // expectIdle waits until the master's log has not grown for the given time. Work that is under way may end
-// first; clients do their part of it in meanwhile.
+// first; clients do their part of it in meanwhile. That includes the locks that nobody renews.
 func (r *rig) expectIdle(master *machine, quiet time.Duration, meanwhile func()) {
 	r.t.Helper()
-	end, since, limit := r.epochs(master).MaxOffset, time.Now(), time.Now().Add(waitLimit)
+	end, since, limit := r.epochs(master).MaxOffset, time.Now(), time.Now().Add(waitLimit+lock.MaxLiveTime)
 	for time.Since(since) < quiet {
 		meanwhile()
 		elapse(time.Second)
