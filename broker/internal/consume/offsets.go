@@ -17,7 +17,19 @@ var ErrOffsetReset = refusal.New(codec.RespSuccess, "Offset has been previously 
 
 // Commit is CommitOffset for a client, whose offset may date from before a reset or a topic's deletion. For a slave it
 // may write a file.
-func (svc *Service) Commit(c clients.Peer, h *codec.UpdateConsumerOffsetRequestHeader, oneway bool) error {
+//
+// One that RewindsKeys needs mayWait. The log must show the end of that order before the commit is confirmed, or a new
+// master would move the group on to where the order stands.
+func (svc *Service) Commit(c clients.Peer, h *codec.UpdateConsumerOffsetRequestHeader, oneway, mayWait bool) error {
+	rewinds := mayWait && svc.RewindsKeys(h)
+	err := svc.commit(c, h, oneway)
+	if err == nil && rewinds {
+		svc.o.Pop.Moved(h.Topic, h.ConsumerGroup, h.QueueID, h.CommitOffset)
+	}
+	return err
+}
+
+func (svc *Service) commit(c clients.Peer, h *codec.UpdateConsumerOffsetRequestHeader, oneway bool) error {
 	if c.Slave { // the group may have first started there while this broker was away
 		_, _ = svc.o.Groups.Find(h.ConsumerGroup) // CommitOffset refuses one that may not be created
 	}
@@ -40,16 +52,6 @@ func (svc *Service) Commit(c clients.Peer, h *codec.UpdateConsumerOffsetRequestH
 func (svc *Service) RewindsKeys(h *codec.UpdateConsumerOffsetRequestHeader) bool {
 	at, _ := svc.o.Offsets.Query(h.ConsumerGroup, h.Topic, h.QueueID)
 	return h.CommitOffset < at && svc.o.Pop.IsKeyed(queueOf(h))
-}
-
-// CommitRewind is Commit for such a one, and may wait for the disk. The log must show the end of the order before the commit
-// is confirmed, or a new master would move the group on to where that order stands.
-func (svc *Service) CommitRewind(c clients.Peer, h *codec.UpdateConsumerOffsetRequestHeader, oneway bool) error {
-	err := svc.Commit(c, h, oneway)
-	if err == nil {
-		svc.o.Pop.Moved(h.Topic, h.ConsumerGroup, h.QueueID, h.CommitOffset)
-	}
-	return err
 }
 
 // isTool reports whether a commit seems to come from no consumer.

@@ -152,14 +152,14 @@ func (svc *Service) NoteLogicalOffset(group string, queue *statictopic.Queue, at
 
 // CommitLogical is Commit for a queue of a static topic. It may wait for other brokers.
 func (svc *Service) CommitLogical(c clients.Peer, queue *statictopic.Queue, h codec.UpdateConsumerOffsetRequestHeader,
-	oneway bool) error {
+	oneway, mayWait bool) error {
 	head := h
 	head.QueueID, head.CommitOffset = queue.Head.QueueID, inHead(queue, h.CommitOffset)
 	if head.CommitOffset < 0 && svc.o.Resets.LeadsBack(queueOf(&head), anyone()) && svc.undoesReset(c, &head, oneway) {
 		return ErrOffsetReset
 	}
 	return svc.o.StaticQueues.Commit(queue, h, func(h *codec.UpdateConsumerOffsetRequestHeader) error {
-		return svc.Commit(c, h, oneway)
+		return svc.Commit(c, h, oneway, mayWait)
 	})
 }
 

@@ -51,17 +51,21 @@ func sentOneway(r *rpc.Request) bool {
 // commits serves those of clients on the event loop. A slave's may have to write a group, and a rewind a record.
 func (p *consumerProcessor) commits(o *Options) reqtable.Handler {
 	return onLoopIf(withHeader(progress(o, p.commit)), func(r *rpc.Request, h *codec.UpdateConsumerOffsetRequestHeader) bool {
-		return r.Cmd.Get(tablesync.ExtFromSlave) == "" && !p.consume.RewindsKeys(h)
+		physical := *h
+		if q, _ := p.static.Resolve(&h.TopicHeader, h.Topic, h.QueueID); q != nil { // commit reports the error
+			physical.QueueID, physical.CommitOffset = q.Head.QueueID, q.Head.Physical(h.CommitOffset)
+		}
+		return r.Cmd.Get(tablesync.ExtFromSlave) == "" && !p.consume.RewindsKeys(&physical)
 	})
 }
 
 func (p *consumerProcessor) commit(r *rpc.Request, h *codec.UpdateConsumerOffsetRequestHeader) response {
 	// Apache's Go client does not mark its one-way requests.
 	oneway := sentOneway(r) || r.Cmd.Language == codec.LanguageGo && r.Cmd.Version < codec.Version500
-	c, awaited := peerOf(r), !sentOneway(r)
+	c, awaited, mayWait := peerOf(r), !sentOneway(r), !r.OnLoop()
 	c.Slave = r.Cmd.Get(tablesync.ExtFromSlave) != ""
 	if resp, ok := p.static.serve(r, &h.TopicHeader, h.Topic, h.QueueID, func(q *statictopic.Queue) response {
-		err := p.consume.CommitLogical(c, q, *h, oneway)
+		err := p.consume.CommitLogical(c, q, *h, oneway, mayWait || hasMoved(q))
 		if err == nil && hasMoved(q) && awaited { // progress does not see a response from the background
 			err = p.durable.Wait(0)
 		}
@@ -69,10 +73,7 @@ func (p *consumerProcessor) commit(r *rpc.Request, h *codec.UpdateConsumerOffset
 	}); ok {
 		return resp
 	}
-	if !r.OnLoop() && p.consume.RewindsKeys(h) {
-		return result(p.consume.CommitRewind(c, h, oneway))
-	}
-	return result(p.consume.Commit(c, h, oneway))
+	return result(p.consume.Commit(c, h, oneway, mayWait))
 }
 
 func (p *consumerProcessor) offset(r *rpc.Request, h *codec.QueryConsumerOffsetRequestHeader) response {
