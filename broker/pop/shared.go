@@ -108,19 +108,21 @@ func parseProgressName(name string) (k queueKey, ok bool) {
 	return k, ok && err == nil && id >= 0 && k.progressName() == name
 }
 
-// restore takes an encoded entry from the log, unless the table has a later one.
+// restore takes an encoded entry from the log, unless that is nil or the table has a later one. It adds the acks that only
+// the offset shows.
 func (t *orderTable) restore(k queueKey, value []byte) {
 	var e orderEntry
-	if value == nil || fastjson.Unmarshal(value, &e) != nil || !e.Info.valid() {
-		return
-	}
+	logged := value != nil && fastjson.Unmarshal(value, &e) == nil && e.Info.valid()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if old := t.table[k]; old != nil && old.PopTime == e.Info.PopTime {
+	switch old := t.table[k]; {
+	case old == nil && !logged:
+		return
+	case !logged || old != nil && old.PopTime > e.Info.PopTime:
+		e.Info = old
+	case old != nil && old.PopTime == e.Info.PopTime:
 		old.CommitBits |= e.Info.CommitBits
 		e.Info = old
-	} else if old != nil && old.PopTime > e.Info.PopTime {
-		return
 	}
 	at := t.s.committed(k)
 	ahead := len(e.Info.ackedFrom(at)) > 0 // then every ack was noted, and another kind of consumer has moved the offset
