@@ -1,6 +1,8 @@
 package pop
 
 import (
+	"slices"
+
 	"skylark/codec"
 	"skylark/internal/shared/compacted"
 	"skylark/store"
@@ -38,7 +40,7 @@ func (s *Service) Unacked(group string, from codec.QueueOffset) map[GroupQueue]U
 		if st, ok := s.o.Store.(*store.MessageStore); ok && st.Horizon(k.topic).Before > 0 { // hidden messages do not return
 			first = max(first, st.MinOffset(k.topic, k.queueID))
 		}
-		for _, at := range offsets {
+		for _, at := range s.withoutHidden(q, offsets) {
 			if u := out[q]; at >= first {
 				u.Ordered = ordered
 				u.add(at)
@@ -89,10 +91,24 @@ func (s *Service) Unacked(group string, from codec.QueueOffset) map[GroupQueue]U
 	return out
 }
 
-// countStored counts those of some ascending offsets whose messages no compaction has removed. It may wait for the disk.
+// countStored counts those of some ascending offsets whose messages are neither compacted away nor hidden retries. It may
+// wait for the disk.
 func (s *Service) countStored(q GroupQueue, offsets []codec.QueueOffset) int64 {
 	st, _ := s.o.Store.(*store.MessageStore)
-	return int64(len(offsets)) - compacted.Count(st, q.Topic, q.QueueID, offsets)
+	return int64(len(s.withoutHidden(q, offsets))) - compacted.Count(st, q.Topic, q.QueueID, offsets)
+}
+
+// withoutHidden leaves out the retries whose originals are hidden. It may wait for the disk.
+func (s *Service) withoutHidden(q GroupQueue, offsets []codec.QueueOffset) []codec.QueueOffset {
+	if len(offsets) == 0 || !codec.IsRetryTopic(q.Topic) {
+		return offsets
+	}
+	st, _ := s.o.Store.(*store.MessageStore)
+	hidden := compacted.HiddenRetries(st, q.Topic, q.QueueID, slices.Min(offsets), codec.NormalTopicOf(q.Topic, q.Group))
+	return slices.DeleteFunc(slices.Clone(offsets), func(at codec.QueueOffset) bool {
+		_, is := slices.BinarySearch(hidden, at)
+		return is
+	})
 }
 
 // openOffsets lists the invisible messages of unordered pops, of one group or with "" of all. A slave leaves out the check

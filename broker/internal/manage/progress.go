@@ -13,6 +13,7 @@ import (
 	"skylark/broker/stats"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/shared/compacted"
 	"skylark/internal/shared/insight"
 )
 
@@ -186,8 +187,8 @@ func (svc *Service) progress(key pop.GroupQueue, open unacked, ages bool) insigh
 		oldest = min(oldest, u.First)
 	}
 	if t := svc.o.Topics.Get(topic); q.Lag > 0 && t != nil && !t.BatchCQ {
-		if gone := svc.o.Store.CompactedAway(topic, id, unread); gone > 0 {
-			q.Lag, q.Compacted = max(q.Lag-gone, 0), svc.o.Store.CompactedAway(topic, id, q.Delivered)
+		if gone := svc.goneFrom(key, unread); gone > 0 {
+			q.Lag, q.Compacted = max(q.Lag-gone, 0), svc.goneFrom(key, q.Delivered)
 		}
 	}
 	if ok && u.AckedAhead > 0 {
@@ -199,6 +200,16 @@ func (svc *Service) progress(key pop.GroupQueue, open unacked, ages bool) insigh
 		}
 	}
 	return q
+}
+
+// goneFrom counts the offsets from one on whose messages were compacted away, or are retries of hidden messages.
+func (svc *Service) goneFrom(q pop.GroupQueue, from codec.QueueOffset) int64 {
+	origins := []string{codec.NormalTopicOf(q.Topic, q.Group)}
+	if q.Topic == codec.RetryTopic(q.Group) {
+		origins = svc.o.Offsets.TopicsOf(q.Group)
+	}
+	return svc.o.Store.CompactedAway(q.Topic, q.QueueID, from) +
+		int64(len(compacted.HiddenRetries(svc.o.Store, q.Topic, q.QueueID, from, origins...)))
 }
 
 // GroupSummaries returns the members and the lag of every group.
@@ -257,10 +268,10 @@ func (svc *Service) InspectGroup(h *insight.GroupHeader) (*insight.Group, error)
 		q.Unreadable = !svc.readable(q.Topic) || isLite && !svc.readable(parent) ||
 			!q.Popped && svc.o.Groups.Forbidden(h.Group, q.Topic)
 		_, q.Damaged = svc.o.Store.AwaitedEntry(q.Topic, q.ID, q.Delivered)
-		if q.Compacted > 0 && h.From > 0 {
-			q.CompactedLater = svc.o.Store.CompactedAway(q.Topic, q.ID, h.From)
-		}
 		key := pop.GroupQueue{Topic: q.Topic, Group: h.Group, QueueID: q.ID}
+		if q.Compacted > 0 && h.From > 0 {
+			q.CompactedLater = svc.goneFrom(key, h.From)
+		}
 		q.PassedOver, q.AwaitsCommit = svc.o.PassedOver.Of(key, h.From), svc.o.AwaitsCommit(key)
 		q.AckedAhead = h.From > 0 && open[key].AckedAhead > 0 && open[key].AckedAhead > later()[key].AckedAhead
 		if svc.watchOrder(h.Group, &q); q.ByKey != nil {

@@ -119,3 +119,33 @@ func TestLagLeavesOutOpenMessagesThatWerePurged(t *testing.T) {
 		})
 	}
 }
+
+// The retry of the younger message comes first, so the hidden ones are not the first of their queue.
+func TestLagLeavesOutRetriesWhoseMessagesWerePurged(t *testing.T) {
+	for _, state := range []string{"waiting", "moved to pulls", "open", "open by queue", "open by key"} {
+		t.Run(state, func(t *testing.T) {
+			withOrderByKey(t, "", func(t *testing.T, b *Instance) {
+				b.SendKeyed("a:old", "b:old")
+				b.PopN("T", 2, 5*time.Second)
+				Elapse(time.Second)
+				between := time.Now().UnixMilli()
+				b.SendKeyed("c:young")
+				b.PopN("T", 1, time.Second)
+				Elapse(10 * time.Second)
+				switch state {
+				case "moved to pulls":
+					b.Beat("c", Consumer(t, "g", 1, "T *", codec.RetryTopic("g")+" *"))
+					Elapse(time.Minute)
+				case "open":
+					require.Len(t, b.PopN("T", 2, time.Hour), 2)
+				case "open by queue", "open by key":
+					b.SetOrderScope(strings.TrimPrefix(state, "open by "))
+					b.MustAck(expectOrdered(b, 3, "young", "old", "old")[2])
+				}
+				Permitted(t, b.Purge("T", between))
+				require.EqualValues(t, 1, b.LagOf("g"))
+				require.EqualValues(t, 1, b.Restart().LagOf("g"))
+			})
+		})
+	}
+}

@@ -1,7 +1,9 @@
-// Package compacted finds out which messages of a queue a compaction has removed.
+// Package compacted finds out which messages of a queue a compaction has removed, or a purge has hidden among others.
 package compacted
 
 import (
+	"slices"
+
 	"skylark/codec"
 	"skylark/internal/innerbatch"
 	"skylark/store"
@@ -30,6 +32,39 @@ func Count(st *store.MessageStore, topic string, queueID int32, offsets []codec.
 		}
 	}
 	return n
+}
+
+// maxHiddenSearch bounds the retries that HiddenRetries reads, since every query of a group's lag may ask.
+const maxHiddenSearch = 4096
+
+// HiddenRetries lists the next offsets of a retry queue whose messages are hidden with their originals in some topics.
+// The queue's first offset cannot pass those, because retries are not in the order of their age. It may wait for the disk.
+func HiddenRetries(st *store.MessageStore, topic string, queueID int32, from codec.QueueOffset, origins ...string,
+) []codec.QueueOffset {
+	if st == nil || !codec.IsRetryTopic(topic) ||
+		!slices.ContainsFunc(origins, func(name string) bool { return st.Horizon(name).Before > 0 }) {
+		return nil
+	}
+	found, res := &hidden{st: st}, new(store.GetResult)
+	st.Get(&store.GetRequest{Topic: topic, QueueID: queueID, Offset: max(from, st.MinOffset(topic, queueID)),
+		MaxMsgs: maxHiddenSearch, Filter: found, AllowCold: true, NoPause: true, IncludeHidden: true}, res)
+	return found.offsets
+}
+
+// hidden notes the offsets of the hidden records of a read, and accepts none.
+type hidden struct {
+	st      *store.MessageStore
+	offsets []codec.QueueOffset
+}
+
+func (*hidden) MatchQueueEntry(int64) bool { return true }
+func (*hidden) NeedsRecord() bool          { return true }
+
+func (h *hidden) MatchRecord(rec *codec.Record) bool {
+	if h.st.Hidden(rec) {
+		h.offsets = append(h.offsets, rec.QueueOffset)
+	}
+	return false
 }
 
 // seen notes the offsets of a read. It accepts no record, so one read covers many.
