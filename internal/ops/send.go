@@ -1,7 +1,9 @@
 package ops
 
 import (
+	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"maps"
 	"math/rand/v2"
@@ -16,7 +18,9 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/rate"
+	"skylark/internal/shared/backend"
 	"skylark/internal/shared/insight"
+	"skylark/internal/shared/liveness"
 )
 
 // SendArgs describe a test message.
@@ -190,12 +194,67 @@ var deliveryProperties = []string{codec.PropRetryTopic, codec.PropRealTopic, cod
 	codec.PropTimerDelUniqKey, codec.PropTransactionID, codec.PropTransactionCheckTimes, codec.PropTransPreparedQueueOffset}
 
 // Republish sends a message that was read whole to a topic again, as a new message.
-func (s *Session) Republish(ctx context.Context, m *Message, topic string) (*Sent, error) {
-	b, id, err := s.writableQueue(ctx, topic, nil)
+func (s *Session) Republish(ctx context.Context, m *Message, topic string) (_ *Sent, err error) {
+	to := Queue{Topic: topic}
+	if key := cmp.Or(m.Properties[codec.PropLiteTopic], m.Properties[codec.PropShardingKey]); key != "" {
+		to.At, to.ID, err = s.queueOfKey(ctx, topic, []byte(key))
+	} else {
+		to.At, to.ID, err = s.writableQueue(ctx, topic, nil)
+	}
 	if err != nil {
 		return nil, err
 	}
-	return s.sendCopy(ctx, m, Queue{At: b, Topic: topic, ID: id})
+	return s.sendCopy(ctx, m, to)
+}
+
+// queueOfKey returns the queue that a proxy gives a message group or a lite topic. In another, the key would lose its order.
+func (s *Session) queueOfKey(ctx context.Context, topic string, key []byte) (Broker, int32, error) {
+	configs, err := s.topicShares(ctx, s.Masters, topic)
+	if err != nil {
+		return Broker{}, 0, err
+	}
+	shares, masters := s.rememberedShares(ctx, topic), map[string]Broker{}
+	for _, c := range configs {
+		if d := c.Value.MappingDetail; d != nil {
+			return logicalQueue(configs, topic, new(backend.QueueOfKey(key, d.TotalQueues)))
+		}
+		share := liveness.Share{Drained: shares[c.Broker.Name].Drained}
+		if c.Value.Perm&codec.PermWrite != 0 {
+			share.Queues = c.Value.WriteQueueNums
+		}
+		shares[c.Broker.Name], masters[c.Broker.Name] = share, c.Broker
+	}
+	maps.DeleteFunc(shares, func(_ string, share liveness.Share) bool { return share.Drained })
+	var total int32
+	for _, share := range shares {
+		total += share.Queues
+	}
+	id := backend.QueueOfKey(key, total)
+	for _, name := range sortedKeys(shares) {
+		if b, ok := masters[name]; id >= shares[name].Queues {
+			id -= shares[name].Queues
+		} else if ok {
+			return b, id, nil
+		} else {
+			return Broker{}, 0, errorf("the queue of its key is on %s, which is down or not selected", name)
+		}
+	}
+	return Broker{}, 0, Invalidf("topic %q is read-only, or has no such queue", topic)
+}
+
+// rememberedShares includes the brokers that are down. It is empty unless a name server of Skylark answers.
+func (s *Session) rememberedShares(ctx context.Context, topic string) map[string]liveness.Share {
+	if s.Direct != "" {
+		return map[string]liveness.Share{}
+	}
+	var shares map[string]liveness.Share
+	req := Request(codec.ReqGetRouteInfoByTopic, &codec.GetRouteInfoRequestHeader{Topic: topic})
+	req.SetBool(liveness.Shares, true)
+	resp, err := s.AskNameServers(ctx, req)
+	if err != nil || json.Unmarshal([]byte(resp.Get(liveness.Shares)), &shares) != nil || shares == nil {
+		return map[string]liveness.Share{}
+	}
+	return shares
 }
 
 // rateWait is how long one message waits for a rate limit, which producers may use up.

@@ -224,7 +224,7 @@ func writeQueue(t *backend.Topic, messageGroup []byte, turn uint32) (broker stri
 
 func pickQueue(messageGroup []byte, turn uint32, n int32) int32 {
 	if len(messageGroup) > 0 {
-		return jumpHash(int64(codec.JavaHashBytes(messageGroup)), n)
+		return backend.QueueOfKey(messageGroup, n)
 	}
 	return int32(turn % uint32(max(n, 1)))
 }
@@ -239,18 +239,6 @@ func staticQueue(t *backend.Topic, messageGroup []byte, turn uint32) (broker str
 		}
 	}
 	return "", 0, false
-}
-
-// jumpHash is Lamping and Veach's consistent hash, rounded as in Java's proxy, so that both choose the same queue.
-func jumpHash(key int64, buckets int32) (bucket int32) {
-	for state := uint64(key); ; {
-		state = state*2862933555777941757 + 1
-		next := float64(bucket+1) / (float64(int32(state>>33)+1) / (1 << 31))
-		if next < 0 || next >= float64(buckets) {
-			return bucket
-		}
-		bucket = int32(next)
-	}
 }
 
 // readBroker returns the wanted broker if it is readable, otherwise a random one that is, otherwise "".
