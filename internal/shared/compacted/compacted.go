@@ -34,8 +34,8 @@ func Count(st *store.MessageStore, topic string, queueID int32, offsets []codec.
 	return n
 }
 
-// maxHiddenSearch bounds the retries that HiddenRetries reads, since every query of a group's lag may ask.
-const maxHiddenSearch = 4096
+// These bound the retries that HiddenRetries reads, since every query of a group's lag may ask.
+const maxHiddenSearch, maxHiddenSearchBytes = 4096, 1 << 20
 
 // HiddenRetries lists the next offsets of a retry queue whose messages are hidden with their originals in some topics.
 // The queue's first offset cannot pass those, because retries are not in the order of their age. It may wait for the disk.
@@ -55,13 +55,14 @@ func HiddenRetries(st *store.MessageStore, topic string, queueID int32, from cod
 type hidden struct {
 	st      *store.MessageStore
 	offsets []codec.QueueOffset
+	bytes   int // read so far
 }
 
-func (*hidden) MatchQueueEntry(int64) bool { return true }
-func (*hidden) NeedsRecord() bool          { return true }
+func (h *hidden) MatchQueueEntry(int64) bool { return h.bytes < maxHiddenSearchBytes }
+func (*hidden) NeedsRecord() bool            { return true }
 
 func (h *hidden) MatchRecord(rec *codec.Record) bool {
-	if h.st.Hidden(rec) {
+	if h.bytes += rec.TotalSize; h.st.Hidden(rec) {
 		h.offsets = append(h.offsets, rec.QueueOffset)
 	}
 	return false
