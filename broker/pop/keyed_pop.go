@@ -217,6 +217,14 @@ func (s *Service) readPicked(resp *Response, q *queue, offsets []codec.QueueOffs
 // takeKeyed delivers messages, and finishes those that cannot be had any more.
 func (s *Service) takeKeyed(resp *Response, set *Settings, q *queue, offsets []codec.QueueOffset) error {
 	t, req, before := resp.table, resp.req, len(resp.Body)
+	if !req.Order { // acks count once the earlier messages of their keys have a check point
+		t.withKeyed(q.queueKey, func(k *keyorder.Queue) {
+			offsets = slices.DeleteFunc(offsets, func(at codec.QueueOffset) bool {
+				m := k.Find(at)
+				return m != nil && m.Acked && !k.IsFirst(m)
+			})
+		})
+	}
 	taken, gone, err := s.readPicked(resp, q, offsets)
 	if resp.stuck = len(gone)+len(taken.offsets) == 0 && !resp.full; err == nil && len(gone) > 0 {
 		resp.Body = resp.Body[:before] // it may have acknowledged messages that need not come again now

@@ -77,3 +77,22 @@ func TestAckCountsWhenTheEarlierMessageOfItsKeyIsPoppedWithoutOrder(t *testing.T
 		})
 	}
 }
+
+func TestPopWithoutOrderLeavesOutTheAcknowledgedMessagesOfAKey(t *testing.T) {
+	for _, scope := range []string{"queue", "key"} {
+		withOrderByKey(t, "", func(t *testing.T, b *Instance) {
+			b.SetOrderScope(scope)
+			b.SendKeyed("a:first", "a:acked", "a:last")
+			batch := expectOrdered(b, 32, "first", "acked", "last")
+			b.MustAck(batch[1])
+			b.Change(batch[0], 0)
+			b.Change(batch[2], 0)
+			got := b.PopN("T", 32, time.Hour)
+			require.Equal(t, []string{"first", "last"}, PopTexts(got), scope)
+			ackEach(b, got)
+			b = b.Kill()
+			require.Zero(t, b.LagOf("g"), scope)
+			require.Empty(t, PopTexts(b.PopN("T", 32, time.Hour)), scope)
+		})
+	}
+}
