@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"skylark/client"
@@ -218,11 +219,14 @@ func (s *Session) queueOfKey(ctx context.Context, topic string, key []byte) (Bro
 		if d := c.Value.MappingDetail; d != nil {
 			return logicalQueue(configs, topic, new(backend.QueueOfKey(key, d.TotalQueues)))
 		}
+		if masters[c.Broker.Name] = c.Broker; shares[c.Broker.Name].Current { // unlike the topic, it shows brokerPermission
+			continue
+		}
 		share := liveness.Share{Drained: shares[c.Broker.Name].Drained}
 		if c.Value.Perm&codec.PermWrite != 0 {
 			share.Queues = c.Value.WriteQueueNums
 		}
-		shares[c.Broker.Name], masters[c.Broker.Name] = share, c.Broker
+		shares[c.Broker.Name] = share
 	}
 	maps.DeleteFunc(shares, func(_ string, share liveness.Share) bool { return share.Drained })
 	var total int32
@@ -242,8 +246,14 @@ func (s *Session) queueOfKey(ctx context.Context, topic string, key []byte) (Bro
 	return Broker{}, 0, Invalidf("topic %q is read-only, or has no such queue", topic)
 }
 
-// rememberedShares includes the brokers that are down. It is empty unless a name server of Skylark answers.
+// rememberedShares includes the brokers that are down. It is empty unless a name server of Skylark answers. It asks
+// once for each topic, since every silent name server costs a timeout.
 func (s *Session) rememberedShares(ctx context.Context, topic string) map[string]liveness.Share {
+	ask, _ := s.shares.LoadOrStore(topic, sync.OnceValue(func() map[string]liveness.Share { return s.askShares(ctx, topic) }))
+	return maps.Clone(ask.(func() map[string]liveness.Share)())
+}
+
+func (s *Session) askShares(ctx context.Context, topic string) map[string]liveness.Share {
 	if s.Direct != "" {
 		return map[string]liveness.Share{}
 	}

@@ -64,6 +64,8 @@ type Session struct {
 	failed  error
 	// settings has a function for each Broker that reads them once.
 	settings sync.Map
+	// shares has such a function for each topic, for rememberedShares.
+	shares sync.Map
 	// phrases has the error or phrase behind each text of the results, and the tables that brokers have sent.
 	phrases *sync.Map
 

@@ -1,7 +1,9 @@
 package operations_test
 
 import (
+	"context"
 	"fmt"
+	"net"
 	"slices"
 	"strings"
 	"testing"
@@ -10,7 +12,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	. "skylark/broker/internal/brokertest"
+	"skylark/client"
 	"skylark/codec"
+	"skylark/internal/ops"
 )
 
 // killKeyed makes dead letters of g, in turn with each of some keys. Their bodies are those keys and a number.
@@ -55,5 +59,37 @@ func TestResendToTheTopicMovesNoKeyWhileABrokerIsDown(t *testing.T) {
 		f.b.HangUpAndStop()
 		f.fails("dlq resend", "group=g toTopic=true", "queue of its key")
 		require.EqualValues(f, 1, f.a.Store().MaxOffset("T", 0))
+	})
+}
+
+// Its topics keep their perm, but it registers them without the right to write, so a proxy hashes over the others.
+func TestResendToTheTopicLeavesOutAReadOnlyBroker(t *testing.T) {
+	twoBrokers(t, "", func(f *fleet) {
+		f.b.CreateTopic("T", 4, 6)
+		Permitted(f, f.b.UpdateConfig("brokerPermission=4"))
+		f.killKeyed(codec.PropShardingKey, 1, "e") // the fourth of five queues
+		f.must("dlq resend", "group=g toTopic=true")
+		Elapse(time.Second)
+		require.Zero(f, f.b.Store().MaxOffset("T", 2))
+		require.EqualValues(f, 2, f.a.Store().MaxOffset("T", 0))
+	})
+}
+
+func TestResendToTheTopicAsksASilentNameServerNotForEachLetter(t *testing.T) {
+	twoBrokers(t, "", func(f *fleet) {
+		const silent, timeout = "127.0.0.1:1", 30 * time.Second
+		f.killKeyed(codec.PropShardingKey, 20, "a")
+		f.target.NameServers = []string{silent, fleetNamesrv}
+		f.target.Client = ops.NewClient(client.DialerFunc(func(ctx context.Context, _, addr string) (net.Conn, error) {
+			if addr == silent {
+				conn, _ := net.Pipe()
+				return conn, nil
+			}
+			return f.setup.Network.Dial(ctx, addr)
+		}), timeout)
+		defer f.target.Client.Close()
+		began := time.Now()
+		f.must("dlq resend", "group=g toTopic=true")
+		require.Less(f, time.Since(began), 4*timeout)
 	})
 }
