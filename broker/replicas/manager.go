@@ -611,7 +611,7 @@ func (m *Manager) metadata(addr string, a *Answer) {
 		m.findOut()
 	}
 	m.leader, m.proof, m.led = leader, m.now, true
-	m.nextStep, m.nextLook = m.now, m.now.Add(m.o.SyncControllerMetadataPeriod)
+	m.nextStep, m.nextLook = m.now, m.now.Add(m.lookPeriod())
 	m.nextInfo, m.nextAlter = m.now, m.now // what it knows may be news
 	m.log(false, "leading controller", "remote", leader)
 }
