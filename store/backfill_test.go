@@ -214,6 +214,35 @@ func TestPullsReplaceACompactedQueueFromBeforeTheGap(t *testing.T) {
 	})
 }
 
+// The topic was deleted during an absence. Its successor was purged, which also covers the times of the old segments.
+func TestSegmentsFromBeforeTheGapHideNoMessageOfANewTopic(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := openArchived(t, vfs.NewMem(), "/s", compacting, keepingAll)
+		s.fill("T", "old", 5)
+		require.True(t, s.expire())
+		master := openArchived(t, vfs.NewMem(), "/s", compacting, keepingAll)
+		master.fill("Other", "o", 200)
+		purge := Horizon{Before: time.Now().UnixMilli(), End: master.MaxPhyOffset()}
+		values := master.fill("T", "new", 5)
+		require.True(t, master.expire())
+		fill := s.Backfill()
+		s.Follow()
+		require.NoError(t, s.DropLog(false))
+		s.copyLog(master)
+		require.NoError(t, s.ContinueQueues(slices.Collect(master.QueueEnds), s.MaxPhyOffset()))
+		require.NoError(t, fill.QueueEndsKnown(s.MaxPhyOffset()))
+		s.SetHorizon("T", purge)
+		require.Error(t, s.SkipHidden("T", true), "it has to be repeated")
+
+		offers, err := master.Backfill().Offers(ArchiveOffer{}, 100)
+		var listing ArchiveListing
+		require.NoError(t, errors.Join(err, listing.Add(offers), fill.Prune(fill.Gap(), &listing)))
+		s.takeAll(master)
+		require.NoError(t, errors.Join(fill.Close(fill.Gap()), s.SkipHidden("T", true)))
+		s.requireValues("T", values)
+	})
+}
+
 // Nobody calls the result of Repairs while a third member is away.
 func TestReplacedSegmentWaitsForNoOtherMember(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -32,7 +32,9 @@ func (a *Archive) HiddenEnd(k base.QueueKey, h base.Horizon, end int64, download
 	if a.Idle() {
 		return end, nil
 	}
-	err = a.unloaded(k.Topic)
+	if err = a.unloaded(k.Topic); a.unverified() { // its segments may be those of a topic that was deleted in the gap
+		return end, err
+	}
 	incomplete := a.incomplete(k.Topic)
 	for at, front := end, a.frontOf(k); at < front; {
 		sp, ok := a.catalog.from(k, at)
