@@ -175,7 +175,7 @@ func (t *Tracker) counted(q pop.GroupQueue, from codec.QueueOffset) *insight.Pas
 	}
 	i, _ := slices.BinarySearch(c.offsets, from)
 	if i == len(c.offsets) {
-		return &insight.PassedOver{Count: c.count - int64(i), First: from, Estimated: true}
+		return &insight.PassedOver{Count: min(c.count-int64(i), int64(c.last-from)+1), First: from, Estimated: true}
 	}
 	return &insight.PassedOver{Count: c.count - int64(i), First: c.offsets[i]}
 }

@@ -1,0 +1,41 @@
+package operations_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	. "skylark/broker/internal/brokertest"
+)
+
+// memberWith joins group g with a filter for T.
+func (f *fleet) memberWith(filter string) *Peer {
+	p := f.a.Dial()
+	p.Beat(filter, Consumer(f, "g", 1, "T "+filter))
+	return p
+}
+
+// pullOverTagA lets a member with tag B pull over some messages of tag A, the last of which has the id wanted.
+func (f *fleet) pullOverTagA(n int) (a, b *Peer) {
+	f.a.Commit("g", "T", 0, 0)
+	a, b = f.memberWith("A"), f.memberWith("B")
+	f.a.SendN("T", 0, n-1)
+	Elapse(time.Second)
+	f.a.MustSend("T", 0, "TAGS\x01A\x02"+Uniq(wanted), "m")
+	Elapse(time.Second)
+	require.Empty(f, Bodies(f, b.PullGroup("g", "T", 0, 1)))
+	require.EqualValues(f, n, f.passedOver())
+	return a, b
+}
+
+func TestPurgedMessagesAreNotPassedOverAfterARestart(t *testing.T) {
+	twoBrokers(t, "", func(f *fleet) {
+		f.pullOverTagA(20)
+		f.a = f.a.Restart()
+		Elapse(time.Second)
+		Permitted(f, f.a.Purge("T", f.a.All("T", 0)[19].StoreTimestamp-1))
+		require.EqualValues(f, 19, f.a.Store().MinOffset("T", 0))
+		require.EqualValues(f, 1, f.passedOver())
+	})
+}
