@@ -7,6 +7,7 @@ import (
 	"skylark/broker/consumerfilter"
 	"skylark/broker/group"
 	"skylark/broker/internal/clients"
+	"skylark/broker/internal/passedover"
 	"skylark/broker/internal/refusal"
 	"skylark/broker/internal/roster"
 	"skylark/broker/offset"
@@ -178,7 +179,7 @@ func (q *Pull) serve() pullOutcome {
 		return q.moveTo(q.Header.QueueOffset, store.GetNoMatchedMessage)
 	case watched && q.mayBeAbandoned(): // it passes nothing over unless the client asks again
 		return q.moveTo(q.Header.QueueOffset, store.GetNoMatchedMessage)
-	case !q.MayWait && (watched || q.sub.SQL().ReadsBody()): // reading records would hold up the event loop
+	case !q.MayWait && (watched || q.readsBodies()): // reading records would hold up the event loop
 		return pullWouldWait
 	}
 	svc, h := q.svc, &q.Header
@@ -262,12 +263,23 @@ func (q *Pull) read() pullOutcome {
 		svc.o.Cold.Count(q.group.Name, q.res.ColdBytes)
 	}
 	if q.MayWait && !q.sub.All() && (q.res.Status == store.GetFound || q.res.Status == store.GetNoMatchedMessage) {
-		svc.o.PassedOver.Note(pop.GroupQueue{Topic: q.topic.Name, Group: q.group.Name, QueueID: h.QueueID}, q.sub,
-			h.QueueOffset, q.res.NextOffset)
+		q.notePassedOver()
 	}
 	q.grant.Settle(q.res.Count)
 	q.commit()
 	return q.answer()
+}
+
+func (q *Pull) queue() pop.GroupQueue {
+	return pop.GroupQueue{Topic: q.topic.Name, Group: q.group.Name, QueueID: q.Header.QueueID}
+}
+
+func (q *Pull) notePassedOver() {
+	var own store.MessageFilter = q.sub
+	if q.topic.BatchCQ && !q.sub.IsTag() {
+		own = passedover.WholeBatches{Subscription: q.sub}
+	}
+	q.svc.o.PassedOver.Note(q.queue(), own, q.Header.QueueOffset, q.res.NextOffset)
 }
 
 // moveTo answers with the next offset, and reads nothing.
@@ -315,6 +327,8 @@ func (q *Pull) filter() store.MessageFilter {
 		return q.sub
 	case q.byOrigin():
 		q.match.ForRetry(q.svc.o.Filters, codec.GroupOfRetryTopic(q.topic.Name))
+	case q.topic.BatchCQ:
+		return passedover.WholeBatches{Subscription: q.sub}
 	case q.sub.SQL().ReadsBody():
 		return q.sub
 	case q.data != nil && !q.data.SQL.ReadsBody():
@@ -323,6 +337,11 @@ func (q *Pull) filter() store.MessageFilter {
 		q.match.ForExpression(q.sub.SQL())
 	}
 	return &q.match
+}
+
+// readsBodies reports whether the filter needs more of a record than its properties.
+func (q *Pull) readsBodies() bool {
+	return q.sub.SQL().ReadsBody() || q.topic.BatchCQ && !q.sub.IsTag()
 }
 
 // byOrigin reports whether retries are filtered by the subscription to their original topic.

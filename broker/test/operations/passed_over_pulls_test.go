@@ -39,3 +39,36 @@ func TestPurgedMessagesAreNotPassedOverAfterARestart(t *testing.T) {
 		require.EqualValues(f, 1, f.passedOver())
 	})
 }
+
+func TestPullGetsABatchOfWhichOneMessageMatches(t *testing.T) {
+	f := func(filter, batchProps string, passedOver int64) {
+		t.Run(filter, func(t *testing.T) {
+			twoBrokers(t, "enablePropertyFilter=true\n", func(f *fleet) {
+				f.a.RemoveTopic("T")
+				f.a.CreateBatchTopic("T", 1)
+				send := func(props ...string) {
+					var data []byte
+					for _, p := range props {
+						data = append(data, BatchEntry(t, "m", p)...)
+					}
+					Permitted(f, f.a.Do(BatchRequest("T", batchProps+Uniq(wanted), data)))
+				}
+				p := f.memberWith(filter)
+				poll := p.Begin(memberPoll(0))
+				Elapse(time.Second)
+				send("TAGS\x01A\x02color\x01red", "TAGS\x01B\x02color\x01blue")
+				require.Len(f, Records(t, AwaitFor(t, poll, time.Second).Body), 1)
+
+				f.memberWith("B")
+				send("TAGS\x01B\x02color\x01blue", "TAGS\x01B\x02color\x01blue")
+				Elapse(time.Second)
+				require.Len(f, Records(t, p.PullGroup("g", "T", 0, 1).Body), 1)
+				require.Equal(f, passedOver, f.passedOver())
+			})
+		})
+	}
+	f("A", "", 3) // the client leaves out the other tag
+	f("color = 'red'", "", 2)
+	f("color IN ('red')", "TAGS\x01B\x02", 2)
+	f("TAGS = 'A'", "", 2)
+}
