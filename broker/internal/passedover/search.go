@@ -33,9 +33,11 @@ func (s *search) run(st *store.MessageStore, queueID int32) {
 }
 
 func (s *search) MatchQueueEntry(tagsCode int64) bool {
-	wants := func(other *conn.Subscription) bool { return other.MatchQueueEntry(tagsCode) }
-	return (s.own.NeedsRecord() || !s.own.MatchQueueEntry(tagsCode)) &&
-		(slices.ContainsFunc(s.members, wants) || slices.ContainsFunc(s.recent, wants))
+	own, _ := s.own.(*conn.Subscription)
+	wants := func(other *conn.Subscription) bool {
+		return other.MatchQueueEntry(tagsCode) && (own == nil || !own.SameFilter(other))
+	}
+	return slices.ContainsFunc(s.members, wants) || slices.ContainsFunc(s.recent, wants)
 }
 
 func (s *search) NeedsRecord() bool { return true }
@@ -71,5 +73,8 @@ func (s *search) judge(rec *codec.Record, at codec.QueueOffset) {
 
 func matches(f store.MessageFilter, rec *codec.Record) bool {
 	tag, _ := rec.Property(codec.PropTags)
+	if s, ok := f.(*conn.Subscription); ok && s.IsTag() && !s.All() && !slices.Contains(s.Data.TagsSet, string(tag)) {
+		return false // its client drops a message whose tag only has the same hash
+	}
 	return f.MatchQueueEntry(codec.TagsCode(tag)) && (!f.NeedsRecord() || f.MatchRecord(rec))
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	. "skylark/broker/internal/brokertest"
+	"skylark/codec"
 )
 
 // memberWith joins group g with a filter for T.
@@ -71,4 +72,23 @@ func TestPullGetsABatchOfWhichOneMessageMatches(t *testing.T) {
 	f("color = 'red'", "", 2)
 	f("color IN ('red')", "TAGS\x01B\x02", 2)
 	f("TAGS = 'A'", "", 2)
+}
+
+func TestPassedOverMessagesGoByTheirTagsAndNotTheHashes(t *testing.T) {
+	require.Equal(t, codec.TagsCode([]byte("Aa")), codec.TagsCode([]byte("BB")))
+	f := func(puller, other string, want int64) {
+		t.Run(puller+" "+other, func(t *testing.T) {
+			twoBrokers(t, "", func(f *fleet) {
+				f.memberWith(other)
+				p := f.memberWith(puller)
+				f.a.MustSend("T", 0, "TAGS\x01BB", "m")
+				Elapse(time.Second)
+				p.PullGroup("g", "T", 0, 1) // the client drops a message with another tag
+				require.Equal(f, want, f.passedOver())
+			})
+		})
+	}
+	f("Aa", "BB", 1)
+	f("C", "Aa", 0)
+	f("BB", "Aa", 0)
 }
