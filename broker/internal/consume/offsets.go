@@ -44,6 +44,9 @@ func (svc *Service) commit(c clients.Peer, h *codec.UpdateConsumerOffsetRequestH
 	err := svc.CommitOffset(h, c.RemoteAddr())
 	if err == nil && !c.Slave && svc.isTool(c, h.ConsumerGroup, oneway) { // a consumer's offset may be older than the pops
 		svc.o.Pop.Committed(queueOf(h), before, h.CommitOffset)
+		if h.CommitOffset < before && svc.isOffline(h.ConsumerGroup) { // the reset without useServerSideResetOffset
+			svc.o.PassedOver.Reset(queueOf(h), h.CommitOffset)
+		}
 	}
 	return err
 }
@@ -52,6 +55,11 @@ func (svc *Service) commit(c clients.Peer, h *codec.UpdateConsumerOffsetRequestH
 func (svc *Service) RewindsKeys(h *codec.UpdateConsumerOffsetRequestHeader) bool {
 	at, _ := svc.o.Offsets.Query(h.ConsumerGroup, h.Topic, h.QueueID)
 	return h.CommitOffset < at && svc.o.Pop.IsKeyed(queueOf(h))
+}
+
+func (svc *Service) isOffline(group string) bool {
+	members := svc.o.Consumers.Get(group)
+	return members == nil || len(members.IDs()) == 0
 }
 
 // isTool reports whether a commit seems to come from no consumer.

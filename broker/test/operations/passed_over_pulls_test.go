@@ -92,3 +92,15 @@ func TestPassedOverMessagesGoByTheirTagsAndNotTheHashes(t *testing.T) {
 	f("C", "Aa", 0)
 	f("BB", "Aa", 0)
 }
+
+func TestOfflineResetByCommitsEndsTheCountOfPassedOverMessages(t *testing.T) {
+	twoBrokers(t, "useServerSideResetOffset=false\n", func(f *fleet) {
+		a, b := f.pullOverTagA(20)
+		b.Commit("g", "T", 0, 20)
+		a.Close()
+		b.Close()
+		Elapse(time.Second)
+		f.must("group reset", "group=g topic=T queue=0 onlyBack=true toOffset=0")
+		require.Zero(f, f.passedOver())
+	})
+}
