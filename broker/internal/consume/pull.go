@@ -177,6 +177,8 @@ func (q *Pull) serve() pullOutcome {
 		return q.forward()
 	case q.parkedWith != nil && !q.parkedWith.SameFilter(q.sub): // the client would apply its old tags to the response
 		return q.moveTo(q.Header.QueueOffset, store.GetNoMatchedMessage)
+	case watched && q.svc.o.Self.IsSlave() && q.svc.o.Cluster.Linked(): // only the master's count is reported
+		return q.moveTo(q.Header.QueueOffset, store.GetNoMatchedMessage)
 	case watched && q.mayBeAbandoned(): // it passes nothing over unless the client asks again
 		return q.moveTo(q.Header.QueueOffset, store.GetNoMatchedMessage)
 	case !q.MayWait && (watched || q.readsBodies()): // reading records would hold up the event loop
@@ -388,6 +390,8 @@ func (q *Pull) answer() pullOutcome {
 func (q *Pull) suggest() int64 {
 	switch {
 	case !q.cfg.Broker.SlaveReadEnable, q.svc.o.Self.IsSlave() && q.toMaster():
+		return codec.MasterID
+	case !q.svc.o.Self.IsSlave() && !q.sub.All() && q.svc.o.PassedOver.Watches(q.group.Name, q.topic.Name):
 		return codec.MasterID
 	case q.res.SuggestSlave:
 		return q.group.Config.WhichBrokerWhenConsumeSlowly
