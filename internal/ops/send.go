@@ -198,7 +198,7 @@ var deliveryProperties = []string{codec.PropRetryTopic, codec.PropRealTopic, cod
 func (s *Session) Republish(ctx context.Context, m *Message, topic string) (_ *Sent, err error) {
 	to := Queue{Topic: topic}
 	if key := cmp.Or(m.Properties[codec.PropLiteTopic], m.Properties[codec.PropShardingKey]); key != "" {
-		to.At, to.ID, err = s.queueOfKey(ctx, topic, []byte(key))
+		to.At, to.ID, err = s.unselected().queueOfKey(ctx, topic, []byte(key))
 	} else {
 		to.At, to.ID, err = s.writableQueue(ctx, topic, nil)
 	}
@@ -240,7 +240,7 @@ func (s *Session) queueOfKey(ctx context.Context, topic string, key []byte) (Bro
 		} else if ok {
 			return b, id, nil
 		} else {
-			return Broker{}, 0, errorf("the queue of its key is on %s, which is down or not selected", name)
+			return Broker{}, 0, errorf("the queue of its key is on %s, which is down", name)
 		}
 	}
 	return Broker{}, 0, Invalidf("topic %q is read-only, or has no such queue", topic)

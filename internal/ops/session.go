@@ -66,6 +66,8 @@ type Session struct {
 	settings sync.Map
 	// shares has such a function for each topic, for rememberedShares.
 	shares sync.Map
+	// unselected returns a session with all brokers, whatever Cluster and Broker say.
+	unselected func() *Session
 	// phrases has the error or phrase behind each text of the results, and the tables that brokers have sent.
 	phrases *sync.Map
 
@@ -77,7 +79,16 @@ type Session struct {
 
 // NewSession returns a session, which needs no closing.
 func NewSession(t Target) *Session {
-	return &Session{Target: t, down: map[string]error{}, phrases: &sync.Map{}}
+	s := &Session{Target: t, down: map[string]error{}, phrases: &sync.Map{}}
+	s.unselected = sync.OnceValue(func() *Session {
+		if s.Cluster == "" && s.Broker == "" {
+			return s
+		}
+		all := s.fork()
+		all.Cluster, all.Broker = "", ""
+		return all
+	})
+	return s
 }
 
 // fork returns a session that looks at the cluster anew, and whose texts may become part of this one's results.

@@ -62,6 +62,18 @@ func TestResendToTheTopicMovesNoKeyWhileABrokerIsDown(t *testing.T) {
 	})
 }
 
+// The selection says whose dead letters are resent.
+func TestResendToTheTopicReachesABrokerThatIsNotSelected(t *testing.T) {
+	twoBrokers(t, "", func(f *fleet) {
+		f.b.CreateTopic("T", 4, 6)
+		f.killKeyed(codec.PropShardingKey, 1, "e") // the fourth of five queues
+		f.target.Broker = "broker-a"
+		f.must("dlq resend", "group=g toTopic=true")
+		Elapse(time.Second)
+		require.Equal(f, []string{"e 0"}, Texts(f.b.All("T", 2)))
+	})
+}
+
 // Its topics keep their perm, but it registers them without the right to write, so a proxy hashes over the others.
 func TestResendToTheTopicLeavesOutAReadOnlyBroker(t *testing.T) {
 	twoBrokers(t, "", func(f *fleet) {
