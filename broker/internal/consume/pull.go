@@ -7,7 +7,6 @@ import (
 	"skylark/broker/consumerfilter"
 	"skylark/broker/group"
 	"skylark/broker/internal/clients"
-	"skylark/broker/internal/passedover"
 	"skylark/broker/internal/refusal"
 	"skylark/broker/internal/roster"
 	"skylark/broker/offset"
@@ -181,7 +180,7 @@ func (q *Pull) serve() pullOutcome {
 		return q.moveTo(q.Header.QueueOffset, store.GetNoMatchedMessage)
 	case watched && q.mayBeAbandoned(): // it passes nothing over unless the client asks again
 		return q.moveTo(q.Header.QueueOffset, store.GetNoMatchedMessage)
-	case !q.MayWait && (watched || q.readsBodies()): // reading records would hold up the event loop
+	case !q.MayWait && (watched || q.sub.SQL().ReadsBody() || q.splitsBatches()): // reading records would hold up the event loop
 		return pullWouldWait
 	}
 	svc, h := q.svc, &q.Header
@@ -238,7 +237,7 @@ func (q *Pull) verifies() bool {
 func (q *Pull) read() pullOutcome {
 	svc, h := q.svc, &q.Header
 	q.get = store.GetRequest{Topic: q.topic.Name, QueueID: h.QueueID, Offset: h.QueueOffset,
-		MaxMsgs: int(h.MaxMsgNums), MaxBytes: int(h.MaxMsgBytes), AllowCold: q.MayWait, Verify: q.verifies()}
+		MaxMsgs: int(h.MaxMsgNums), MaxBytes: int(h.MaxMsgBytes), AllowCold: q.MayWait, Verify: q.verifies() || q.splitsBatches()}
 	if limit := q.group.ReceiveLimit; limit != nil {
 		if outcome, done := q.limitRate(limit); done {
 			return outcome
@@ -252,7 +251,9 @@ func (q *Pull) read() pullOutcome {
 	}
 	q.Span.About(q.topic.Name, h.QueueID)
 	q.Span.Enter(latency.Read)
-	svc.o.Store.Get(&q.get, &q.res)
+	if svc.o.Store.Get(&q.get, &q.res); q.res.Status == store.GetFound && q.splitsBatches() {
+		q.keepMatches()
+	}
 	q.Span.Enter(latency.Serve)
 	if q.res.Status == store.GetCold {
 		return pullWouldWait
@@ -265,23 +266,12 @@ func (q *Pull) read() pullOutcome {
 		svc.o.Cold.Count(q.group.Name, q.res.ColdBytes)
 	}
 	if q.MayWait && !q.sub.All() && (q.res.Status == store.GetFound || q.res.Status == store.GetNoMatchedMessage) {
-		q.notePassedOver()
+		svc.o.PassedOver.Note(pop.GroupQueue{Topic: q.topic.Name, Group: q.group.Name, QueueID: h.QueueID}, q.sub,
+			h.QueueOffset, q.res.NextOffset)
 	}
 	q.grant.Settle(q.res.Count)
 	q.commit()
 	return q.answer()
-}
-
-func (q *Pull) queue() pop.GroupQueue {
-	return pop.GroupQueue{Topic: q.topic.Name, Group: q.group.Name, QueueID: q.Header.QueueID}
-}
-
-func (q *Pull) notePassedOver() {
-	var own store.MessageFilter = q.sub
-	if q.topic.BatchCQ && !q.sub.IsTag() {
-		own = passedover.WholeBatches{Subscription: q.sub}
-	}
-	q.svc.o.PassedOver.Note(q.queue(), own, q.Header.QueueOffset, q.res.NextOffset)
 }
 
 // moveTo answers with the next offset, and reads nothing.
@@ -329,8 +319,8 @@ func (q *Pull) filter() store.MessageFilter {
 		return q.sub
 	case q.byOrigin():
 		q.match.ForRetry(q.svc.o.Filters, codec.GroupOfRetryTopic(q.topic.Name))
-	case q.topic.BatchCQ:
-		return passedover.WholeBatches{Subscription: q.sub}
+	case q.splitsBatches():
+		return anyEntry{q.sub}
 	case q.sub.SQL().ReadsBody():
 		return q.sub
 	case q.data != nil && !q.data.SQL.ReadsBody():
@@ -339,11 +329,6 @@ func (q *Pull) filter() store.MessageFilter {
 		q.match.ForExpression(q.sub.SQL())
 	}
 	return &q.match
-}
-
-// readsBodies reports whether the filter needs more of a record than its properties.
-func (q *Pull) readsBodies() bool {
-	return q.sub.SQL().ReadsBody() || q.topic.BatchCQ && !q.sub.IsTag()
 }
 
 // byOrigin reports whether retries are filtered by the subscription to their original topic.
@@ -391,7 +376,7 @@ func (q *Pull) suggest() int64 {
 	switch {
 	case !q.cfg.Broker.SlaveReadEnable, q.svc.o.Self.IsSlave() && q.toMaster():
 		return codec.MasterID
-	case !q.svc.o.Self.IsSlave() && !q.sub.All() && q.svc.o.PassedOver.Watches(q.group.Name, q.topic.Name):
+	case !q.sub.All() && q.svc.o.PassedOver.Watches(q.group.Name, q.topic.Name):
 		return codec.MasterID
 	case q.res.SuggestSlave:
 		return q.group.Config.WhichBrokerWhenConsumeSlowly

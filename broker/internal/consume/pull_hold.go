@@ -135,7 +135,7 @@ func (svc *Service) WakeRevoked() {
 // keep copies the request for parking.
 func (q *Pull) keep() *heldPull {
 	hp := heldPulls.Get().(*heldPull)
-	hp.matchAll = q.byOrigin() || q.topic.BatchCQ && !q.sub.IsTag() // a batch does not show its messages' properties
+	hp.matchAll = q.byOrigin() || q.splitsBatches() // a batch does not show its messages' properties
 	hp.svc, hp.sub, hp.Origin, hp.deadline = q.svc, q.sub, q.Origin, q.deadline
 	hp.keepHeader(&q.Header)
 	return hp

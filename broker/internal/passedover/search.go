@@ -43,9 +43,7 @@ func (s *search) MatchQueueEntry(tagsCode int64) bool {
 func (s *search) NeedsRecord() bool { return true }
 
 func (s *search) MatchRecord(rec *codec.Record) bool {
-	if whole, ok := s.own.(WholeBatches); ok && whole.MatchRecord(rec) {
-		return rec.QueueOffset >= s.to
-	} else if rec.IsInnerBatch() && !codec.IsLMQ(s.topic) {
+	if rec.IsInnerBatch() && !codec.IsLMQ(s.topic) {
 		for entry := range innerbatch.Unpack(rec, max(s.from, rec.QueueOffset)) {
 			s.judge(&entry, entry.QueueOffset)
 		}

@@ -1,6 +1,10 @@
 package operations_test
 
 import (
+	"bytes"
+	"fmt"
+	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -69,9 +73,45 @@ func TestPullGetsABatchOfWhichOneMessageMatches(t *testing.T) {
 		})
 	}
 	f("A", "", 3) // the client leaves out the other tag
-	f("color = 'red'", "", 2)
-	f("color IN ('red')", "TAGS\x01B\x02", 2)
-	f("TAGS = 'A'", "", 2)
+	f("color = 'red'", "", 3)
+	f("color IN ('red')", "TAGS\x01B\x02", 3)
+	f("TAGS = 'A'", "", 3)
+}
+
+// Clients do not evaluate SQL92. Each message inherits the batch's properties, so the matches may need several responses.
+func TestPullGetsExactlyTheMatchingMessagesOfBatches(t *testing.T) {
+	twoBrokers(t, "enablePropertyFilter=true\n", func(f *fleet) {
+		f.a.RemoveTopic("T")
+		f.a.CreateBatchTopic("T", 1)
+		const count = 1200
+		var mixed []byte
+		var want []string
+		for i := range count {
+			if mixed = append(mixed, BatchEntry(t, fmt.Sprint(i), fmt.Sprint("odd\x01", i%2))...); i%2 == 1 {
+				want = append(want, fmt.Sprint(i, " at ", i))
+			}
+		}
+		Permitted(f, f.a.Do(BatchRequest("T", "large\x01"+strings.Repeat("x", 30_000)+"\x02"+Uniq(wanted), mixed)))
+		Permitted(f, f.a.Do(BatchRequest("T", Uniq(wanted), bytes.Repeat(BatchEntry(t, "m", "odd\x011"), 2))))
+		Permitted(f, f.a.Do(BatchRequest("T", Uniq(wanted), bytes.Repeat(BatchEntry(t, "m", "odd\x010"), 2))))
+		p := f.memberWith("odd = '1'")
+		var got []string
+		for at := codec.QueueOffset(0); at < count+4; {
+			answer := p.PullGroup("g", "T", at, 1)
+			require.LessOrEqual(f, len(answer.Body), codec.MaxRecordsBytes)
+			for _, rec := range Records(t, answer.Body) {
+				if rec.IsInnerBatch() {
+					rec.Body = []byte("whole batch")
+				}
+				got = append(got, fmt.Sprint(string(rec.Body), " at ", rec.QueueOffset))
+			}
+			next, err := strconv.Atoi(answer.Get("nextBeginOffset"))
+			require.NoError(f, err)
+			require.Greater(f, codec.QueueOffset(next), at, "code %d: %s", answer.Code, answer.Remark)
+			at = codec.QueueOffset(next)
+		}
+		require.Equal(f, append(want, fmt.Sprint("whole batch at ", count)), got)
+	})
 }
 
 func TestPassedOverMessagesGoByTheirTagsAndNotTheHashes(t *testing.T) {
