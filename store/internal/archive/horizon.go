@@ -34,6 +34,8 @@ func (a *Archive) HiddenEnd(k base.QueueKey, h base.Horizon, end int64, download
 	}
 	if err = a.unloaded(k.Topic); a.unverified() { // its segments may be those of a topic that was deleted in the gap
 		return end, err
+	} else if a.losses.isVoid() { // and so may those of the tier's last listing
+		return end, errLoading
 	}
 	incomplete := a.incomplete(k.Topic)
 	for at, front := end, a.frontOf(k); at < front; {

@@ -206,6 +206,12 @@ func (a *Archive) forgetTier() error {
 	return removeSealed(a.tierInventory())
 }
 
+func (l *tierLosses) isVoid() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.void
+}
+
 // tierOffers is Backfill.Expected for the tier. It asks no bucket.
 func (a *Archive) tierOffers(logStart codec.PhyOffset, after Offer, limit int) ([]Offer, error) {
 	l := &a.losses
