@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -95,6 +96,7 @@ func TestPullGetsExactlyTheMatchingMessagesOfBatches(t *testing.T) {
 		Permitted(f, f.a.Do(BatchRequest("T", Uniq(wanted), bytes.Repeat(BatchEntry(t, "m", "odd\x011"), 2))))
 		Permitted(f, f.a.Do(BatchRequest("T", Uniq(wanted), bytes.Repeat(BatchEntry(t, "m", "odd\x010"), 2))))
 		p := f.memberWith("odd = '1'")
+		synctest.Wait() // for the dispatch
 		var got []string
 		for at := codec.QueueOffset(0); at < count+4; {
 			answer := p.PullGroup("g", "T", at, 1)
