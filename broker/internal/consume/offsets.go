@@ -44,7 +44,8 @@ func (svc *Service) commit(c clients.Peer, h *codec.UpdateConsumerOffsetRequestH
 	err := svc.CommitOffset(h, c.RemoteAddr())
 	if err == nil && !c.Slave && svc.isTool(c, h.ConsumerGroup, oneway) { // a consumer's offset may be older than the pops
 		svc.o.Pop.Committed(queueOf(h), before, h.CommitOffset)
-		if h.CommitOffset < before && svc.isOffline(h.ConsumerGroup) { // the reset without useServerSideResetOffset
+		resetsByCommit := !svc.o.Config.Broker().UseServerSideResetOffset
+		if resetsByCommit && h.CommitOffset < before && svc.isOffline(h.ConsumerGroup) {
 			svc.o.PassedOver.Reset(queueOf(h), h.CommitOffset)
 		}
 	}

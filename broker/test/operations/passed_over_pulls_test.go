@@ -146,3 +146,16 @@ func TestOfflineResetByCommitsEndsTheCountOfPassedOverMessages(t *testing.T) {
 		require.Zero(f, f.passedOver())
 	})
 }
+
+// After a restart a group seems to be offline until its heartbeats come. A queue's former owner may commit before that.
+func TestCommitBeforeAHeartbeatKeepsTheCountOfPassedOverMessages(t *testing.T) {
+	twoBrokers(t, "", func(f *fleet) {
+		_, b := f.pullOverTagA(20)
+		b.Commit("g", "T", 0, 20)
+		f.a = f.a.Restart()
+		Elapse(time.Second)
+		f.a.Dial().Commit("g", "T", 0, 0)
+		f.a.Dial().Commit("g", "T", 0, 20)
+		require.EqualValues(f, 20, f.passedOver())
+	})
+}
