@@ -180,8 +180,8 @@ func (q *Pull) serve() pullOutcome {
 		return q.moveTo(q.Header.QueueOffset, store.GetNoMatchedMessage)
 	case watched && q.mayBeAbandoned(): // it passes nothing over unless the client asks again
 		return q.moveTo(q.Header.QueueOffset, store.GetNoMatchedMessage)
-	case !q.MayWait && (watched || q.sub.SQL().ReadsBody() || q.splitsBatches()): // reading records would hold up the event loop
-		return pullWouldWait
+	case !q.MayWait && (watched || q.sub.SQL().ReadsBody() || q.splitsBatches()):
+		return pullWouldWait // reading records would hold up the event loop
 	}
 	svc, h := q.svc, &q.Header
 	if svc.o.Cold.Enabled() {

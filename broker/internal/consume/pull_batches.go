@@ -29,9 +29,13 @@ func (f anyEntry) MatchRecord(rec *codec.Record) bool {
 	return false
 }
 
-// keepMatches removes the other messages from what was read. That must be verified, because single messages get new checksums.
+// minSplitBytes is the room for single messages, which need more than their batch. It is a Java consumer's default limit.
+const minSplitBytes = 256 << 10
+
+// keepMatches removes the other messages from what was read. That must be verified, since single messages get new checksums.
 func (q *Pull) keepMatches() {
 	res, m := &q.res, matches{sub: q.sub, from: q.Header.QueueOffset, leftFrom: -1}
+	m.room = max(res.Messages.Size(), minSplitBytes) // the store has applied the pull's limits
 	rest, err := res.Messages.TryAppendTo(nil)
 	for res.Messages.Release(); err == nil && len(rest) > 0 && m.leftFrom < 0; {
 		var rec codec.Record
@@ -57,6 +61,7 @@ type matches struct {
 	sub      *conn.Subscription
 	from     codec.QueueOffset
 	body     []byte
+	room     int // in bytes
 	count    int
 	leftFrom codec.QueueOffset // of the first message that did not fit, or -1
 }
@@ -99,7 +104,7 @@ func (m *matches) allOf(rec *codec.Record) (count int, all bool) {
 }
 
 func (m *matches) fits(at codec.QueueOffset, size int) bool {
-	if m.count > 0 && len(m.body)+size > codec.MaxRecordsBytes {
+	if m.count > 0 && len(m.body)+size > m.room {
 		m.leftFrom = at
 	}
 	return m.leftFrom < 0

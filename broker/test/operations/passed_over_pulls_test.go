@@ -100,7 +100,7 @@ func TestPullGetsExactlyTheMatchingMessagesOfBatches(t *testing.T) {
 		var got []string
 		for at := codec.QueueOffset(0); at < count+4; {
 			answer := p.PullGroup("g", "T", at, 1)
-			require.LessOrEqual(f, len(answer.Body), codec.MaxRecordsBytes)
+			require.LessOrEqual(f, len(answer.Body), 256<<10)
 			for _, rec := range Records(t, answer.Body) {
 				if rec.IsInnerBatch() {
 					rec.Body = []byte("whole batch")
