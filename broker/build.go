@@ -285,9 +285,10 @@ func (b *Broker) buildCluster(h inside.Hooks, crashed bool) (err error) {
 			RestartConsumers: b.clients.RestartConsumers, DescribeMember: b.clients.DescribeMember, Horizons: b.horizons,
 			Elected: func() { b.passedOver.ExpectFilters(); b.newQueues.Returned(b.o.Clock.Millis()) },
 			Mirrors: b.mirrors, Durable: b.durable, QueuedSends: func() int { return b.remoting.QueuedSends() },
-			WakePolls:        b.wakePolls,
-			InheritDeletions: func() func() error { return b.manage.InheritDeletions() },
-			FollowDeletions:  func(d map[string]store.PhyOffset) (bool, error) { return b.manage.FollowDeletions(d) }},
+			WakePolls:                b.wakePolls,
+			InheritDeletions:         func() func() error { return b.manage.InheritDeletions() },
+			ForgetDeletedLightQueues: func() bool { return b.manage.ForgetDeletedLightQueues() },
+			FollowDeletions:          func(d map[string]store.PhyOffset) (bool, error) { return b.manage.FollowDeletions(d) }},
 	})
 	return err
 }

@@ -138,6 +138,8 @@ type Services struct {
 	WakePolls func()
 	// InheritDeletions returns what completes the topic deletions that an earlier master began.
 	InheritDeletions func() (finish func() error)
+	// ForgetDeletedLightQueues is that of package manage.
+	ForgetDeletedLightQueues func() bool
 	// FollowDeletions applies the master's topic deletions.
 	FollowDeletions func(map[string]store.PhyOffset) (changed bool, err error)
 }

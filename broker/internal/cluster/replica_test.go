@@ -129,11 +129,12 @@ func openReplica(t *testing.T, e *servicetest.Env, registrar *registry.Registrar
 			Roster: e.Roster},
 		Services: Services{Delivery: watched, Mirrors: watched, Receive: pops, Horizons: horizons, WakePolls: func() {},
 			Durable: confirms, Escape: &escape.Bridge{}, QueuedSends: func() int { return 0 },
-			FollowDeletions:  func(map[string]codec.PhyOffset) (bool, error) { return false, nil },
-			Produce:          produce.New(produce.Options{Config: e.Config}),
-			Elected:          func() {},
-			RestartConsumers: func(func(string) (*body.TopicRouteData, error)) {},
-			InheritDeletions: func() func() error { return func() error { return nil } }}})
+			FollowDeletions:          func(map[string]codec.PhyOffset) (bool, error) { return false, nil },
+			Produce:                  produce.New(produce.Options{Config: e.Config}),
+			Elected:                  func() {},
+			RestartConsumers:         func(func(string) (*body.TopicRouteData, error)) {},
+			ForgetDeletedLightQueues: func() bool { return false },
+			InheritDeletions:         func() func() error { return func() error { return nil } }}})
 	require.NoError(t, err)
 	t.Cleanup(func() {
 		node.StopRoleChanges()

@@ -134,6 +134,9 @@ func (t *term) open() error {
 	}
 	t.atEnd(func() { node.topicsAsOf.Store(node.o.Tables.Topics.DataVersion().Timestamp) })
 	finishDeletions := node.o.Services.InheritDeletions()
+	if node.o.Services.ForgetDeletedLightQueues() {
+		_ = node.o.State.Sync() // it must precede their messages, which the log refuses too if it refuses this
+	}
 	if node.o.Store.MaxPhyOffset() > 0 && len(node.controlled.ha.EpochEntries()) > 1 {
 		node.electedAt.Store(node.o.Clock.Millis())
 	}

@@ -116,6 +116,28 @@ func (svc *Service) InheritDeletions() (finish func() error) {
 	}
 }
 
+// ForgetDeletedLightQueues completes the deletions that this broker made in an earlier term, and that its group never got.
+// The offsets have come back with the group's tables, and would skip the first messages of the new queues. It reports
+// whether it has changed a table.
+func (svc *Service) ForgetDeletedLightQueues() bool {
+	var names []string
+	for name := range svc.o.Store.Deletions() {
+		if codec.IsLMQ(name) && slices.ContainsFunc(svc.o.Offsets.GroupsOf(name), func(group string) bool {
+			at, _ := svc.o.Offsets.Query(group, name, 0)
+			return at > 0 && svc.o.Store.NextOffset(name, 0) == 0
+		}) {
+			names = append(names, name)
+		}
+	}
+	if len(names) == 0 {
+		return false
+	}
+	if err := svc.forgetTopics(names); err != nil {
+		svc.o.Log.Error("the offsets of deleted light queues are not saved", "error", err)
+	}
+	return true
+}
+
 // withdrawTopics takes topics out of the table, and puts them back unless the replicas confirm that.
 func (svc *Service) withdrawTopics(names []string) error {
 	var before tablelog.Delta[tablelog.Topic]

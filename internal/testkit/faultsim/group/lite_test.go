@@ -3,6 +3,7 @@ package group
 import (
 	"fmt"
 	"slices"
+	"testing"
 	"time"
 
 	"skylark/broker/pop"
@@ -210,4 +211,37 @@ func (w *world) strikeExpiringLiteTopics() {
 		}
 		return true
 	})
+}
+
+// The master deletes the queue and dies before the others learn of that. It gets the group's offset back from them.
+func TestLiteTopicThatExpiredOnlyOnAFormerMasterSkipsNothing(t *testing.T) {
+	for _, failsAgain := range []bool{false, true} {
+		t.Run(fmt.Sprint("fails again=", failsAgain), func(t *testing.T) {
+			singleRun(t, majority+syncFlush+liteSettings, func(r *rig, master *machine) {
+				c, name := newLiteConsumer(r, master), liteNames[0]
+				c.master = master
+				c.send(name)
+				c.finish(master)
+				c.subscribe(liteMembers[0], body.LiteCompleteRemove)
+				r.delayLog(master, lateLog)
+				for offsetIn(r.must(master, request(codec.ReqGetMaxOffset,
+					&codec.GetMaxOffsetRequestHeader{Topic: codec.LiteQueue(liteParent, name)}, nil))) > 0 {
+					elapse(lateLog / 10)
+				}
+				master.kill()
+				r.net.heal()
+				r.awaitService()
+				master.start()
+				r.awaitComplete(master)
+				r.makeMaster(master)
+				if c.send(name); len(c.topics[name].sent) != 2 {
+					r.fatalf("the second send has failed")
+				}
+				if failsAgain {
+					master = r.failOver(master)
+				}
+				c.finish(master)
+			})
+		})
+	}
 }
