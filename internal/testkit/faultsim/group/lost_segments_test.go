@@ -27,6 +27,7 @@ func (r *rig) loseObjects(chosen func(place int) bool) (restore func()) {
 		for file, data := range backup {
 			sure(0, vfs.MkdirAllSync(r.tier, dir))
 			sure(0, vfs.WriteFileAtomic(r.tier, file, data, false))
+			r.relistedAt = time.Now().Add(time.Minute)
 		}
 	}
 }

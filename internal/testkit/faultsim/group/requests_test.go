@@ -210,7 +210,8 @@ func skipsTo(answer *codec.Command) codec.QueueOffset {
 func (r *rig) readQueue(m *machine, group string, from slot) (all []delivery) {
 	for {
 		var answer *codec.Command
-		within(2*listTime, func() bool { // until a new master has listed the tier, a consumer keeps its offset and waits
+		// Until a master has listed the tier, a consumer keeps its offset and waits.
+		within(2*listTime+max(time.Until(r.relistedAt), 0), func() bool {
 			answer = r.observer.callAt(m, pull(group, from))
 			return answer == nil || !r.has(tiered) || !strings.HasPrefix(answer.Remark, "store: ")
 		})

@@ -92,6 +92,8 @@ type rig struct {
 	began   time.Time
 	traceMu sync.Mutex
 	trace   bytes.Buffer
+	// relistedAt is when a master has noticed the last objects that were restored to the tier.
+	relistedAt time.Time
 }
 
 // usingPebble admits one run with key-value queues at a time. Pebble keeps channels in a sync.Pool, and a channel must not
