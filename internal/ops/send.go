@@ -3,7 +3,6 @@ package ops
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"maps"
 	"math/rand/v2"
@@ -253,18 +252,17 @@ func (s *Session) rememberedShares(ctx context.Context, topic string) map[string
 	return maps.Clone(ask.(func() map[string]liveness.Share)())
 }
 
+// askShares asks every name server, as a proxy does, because one may have lost its disk.
 func (s *Session) askShares(ctx context.Context, topic string) map[string]liveness.Share {
-	if s.Direct != "" {
-		return map[string]liveness.Share{}
+	var answers []map[string]liveness.Share
+	if s.Direct == "" {
+		answers = make([]map[string]liveness.Share, len(s.NameServers))
 	}
-	var shares map[string]liveness.Share
-	req := Request(codec.ReqGetRouteInfoByTopic, &codec.GetRouteInfoRequestHeader{Topic: topic})
-	req.SetBool(liveness.Shares, true)
-	resp, err := s.AskNameServers(ctx, req)
-	if err != nil || json.Unmarshal([]byte(resp.Get(liveness.Shares)), &shares) != nil || shares == nil {
-		return map[string]liveness.Share{}
-	}
-	return shares
+	parallel(len(answers), func(i int) {
+		one := client.NewNameServers(s.Client, s.NameServers[i:i+1])
+		answers[i], _ = liveness.DecodeShares(one.Do(ctx, liveness.SharesRequest(topic)))
+	})
+	return liveness.MergeShares(answers)
 }
 
 // rateWait is how long one message waits for a rate limit, which producers may use up.

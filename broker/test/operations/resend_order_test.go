@@ -105,3 +105,19 @@ func TestResendToTheTopicAsksASilentNameServerNotForEachLetter(t *testing.T) {
 		require.Less(f, time.Since(began), 4*timeout)
 	})
 }
+
+// The first name server has got a new disk since broker-b went down, so only the second remembers its queues.
+func TestResendToTheTopicMovesNoKeyThatOneNameServerHasForgotten(t *testing.T) {
+	twoBrokers(t, "", func(f *fleet) {
+		const replaced = "127.0.0.1:1003"
+		f.b.CreateTopic("T", 4, 6)
+		f.killKeyed(codec.PropShardingKey, 1, "e") // the fourth of five queues
+		f.b.HangUpAndStop()
+		startNameServer(f.T, f.setup.Network, f.setup.Namesrv, replaced)
+		Permitted(f, f.a.UpdateConfig("namesrvAddr="+replaced+";"+fleetNamesrv+"\n"))
+		Elapse(time.Minute)
+		f.target.NameServers = []string{replaced, fleetNamesrv}
+		f.fails("dlq resend", "group=g toTopic=true", "queue of its key")
+		require.EqualValues(f, 1, f.a.Store().MaxOffset("T", 0))
+	})
+}

@@ -38,17 +38,19 @@ type fleet struct {
 	setup  Setup // that of broker-a
 }
 
-func newFleet(t *testing.T, network *mem.Network, dial client.Dialer) *fleet {
-	ns, err := namesrv.New(namesrv.Options{Config: config.NewNamesrvSet(), FS: vfs.NewMem(), Listen: []string{fleetNamesrv},
+func startNameServer(t *testing.T, network *mem.Network, dial client.Dialer, addr string) {
+	ns, err := namesrv.New(namesrv.Options{Config: config.NewNamesrvSet(), FS: vfs.NewMem(), Listen: []string{addr},
 		Log: slog.New(slog.DiscardHandler), Dialer: dial,
 		NewEngine: func(o reactor.Options) reactor.Engine { return mem.NewOn(network, o) }})
 	require.NoError(t, err)
 	require.NoError(t, ns.Start())
+	t.Cleanup(func() { require.NoError(t, ns.Close(context.Background())) })
+}
+
+func newFleet(t *testing.T, network *mem.Network, dial client.Dialer) *fleet {
+	startNameServer(t, network, dial, fleetNamesrv)
 	c := ops.NewClient(dial, time.Minute)
-	t.Cleanup(func() {
-		require.NoError(t, c.Close())
-		require.NoError(t, ns.Close(context.Background()))
-	})
+	t.Cleanup(func() { require.NoError(t, c.Close()) })
 	return &fleet{T: t, target: ops.Target{Client: c, NameServers: []string{fleetNamesrv}, User: Credentials("root")}}
 }
 

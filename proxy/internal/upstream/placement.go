@@ -3,14 +3,12 @@ package upstream
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"maps"
 	"slices"
 	"time"
 
 	"skylark/codec"
 	"skylark/codec/body"
-	"skylark/internal/protocol"
 	"skylark/internal/shared/liveness"
 	"skylark/internal/shared/resperr"
 )
@@ -20,20 +18,6 @@ import (
 
 // shares is by broker name.
 type shares map[string]liveness.Share
-
-// fetchShares returns nil for a name server of Java or of an older release.
-func (c *Cluster) fetchShares(ctx context.Context, addr, topic string) (s shares, err error) {
-	req := protocol.NewRequest(codec.ReqGetRouteInfoByTopic, &codec.GetRouteInfoRequestHeader{Topic: topic})
-	req.SetBool(liveness.Shares, true)
-	resp, err := c.own.Do(ctx, addr, req)
-	if Code(err) == codec.RespTopicNotExist {
-		return nil, nil
-	}
-	if err == nil && resp.Get(liveness.Shares) != "" {
-		err = json.Unmarshal([]byte(resp.Get(liveness.Shares)), &s)
-	}
-	return s, err
-}
 
 // loadShares waits hangTime for a second answer, and stragglerWait for each further one.
 func (c *Cluster) loadShares(topic string) (shares, error) {
@@ -45,22 +29,22 @@ func (c *Cluster) loadShares(topic string) (shares, error) {
 	defer cancel()
 	type result struct {
 		rank   int
-		shares shares
+		shares map[string]liveness.Share
 		err    error
 	}
 	results := make(chan result, len(addrs))
 	for i, addr := range addrs {
 		go func() {
-			s, err := c.fetchShares(ctx, addr, topic)
+			s, err := liveness.DecodeShares(c.own.Do(ctx, addr, liveness.SharesRequest(topic)))
 			results <- result{i, s, err}
 		}()
 	}
 	var limit <-chan time.Time
-	answers, wait, failure := make([]shares, len(addrs)), hangTime, errNoNameServer
+	answers, wait, failure := make([]map[string]liveness.Share, len(addrs)), hangTime, errNoNameServer
 	for range addrs {
 		select {
 		case <-limit:
-			return mergeShares(answers), nil
+			return liveness.MergeShares(answers), nil
 		case r := <-results:
 			if r.err == nil {
 				answers[r.rank], failure = r.shares, nil
@@ -70,23 +54,7 @@ func (c *Cluster) loadShares(topic string) (shares, error) {
 			}
 		}
 	}
-	return mergeShares(answers), Refusal(failure)
-}
-
-// mergeShares prefers what a registered master has told, and then a drain. Of current shares it takes the first, and of
-// remembered ones the largest, since a name server may have missed the creation of the topic.
-func mergeShares(answers []shares) shares {
-	merged := shares{}
-	for _, answer := range answers {
-		for name, s := range answer {
-			old, known := merged[name]
-			order := cmp.Or(trueFirst(s.Current, old.Current), trueFirst(s.Drained, old.Drained))
-			if !known || order < 0 || order == 0 && !s.Current && s.Queues > old.Queues {
-				merged[name] = s
-			}
-		}
-	}
-	return merged
+	return liveness.MergeShares(answers), Refusal(failure)
 }
 
 // place returns the writable queues, sorted by broker name and never nil. The route counts for brokers without a share.
