@@ -34,6 +34,7 @@ type testBucket struct {
 	// refusing fails each change at once; unanswered fails it after it was made.
 	refusing, unanswered atomic.Bool
 	observe              atomic.Pointer[func(op, name string)]
+	listed               atomic.Pointer[func()] // runs before the next listing returns
 }
 
 func (b *testBucket) begin(ctx context.Context, op, name string) error {
@@ -71,7 +72,11 @@ func (b *testBucket) ReadAt(ctx context.Context, name string, dst []byte, offset
 }
 
 func (b *testBucket) List(ctx context.Context, visit func(string, int64)) error {
-	return cmp.Or(b.begin(ctx, "list", ""), b.Dir.List(ctx, visit))
+	err := cmp.Or(b.begin(ctx, "list", ""), b.Dir.List(ctx, visit))
+	if f := b.listed.Swap(nil); f != nil {
+		(*f)()
+	}
+	return err
 }
 
 func (b *testBucket) Delete(ctx context.Context, name string) error {

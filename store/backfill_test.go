@@ -2,6 +2,7 @@ package store
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -245,34 +246,46 @@ func TestSegmentsFromBeforeTheGapHideNoMessageOfANewTopic(t *testing.T) {
 
 // The slave has listed the tier before its absence, in which the topic was deleted, made again and purged.
 func TestTierListingFromBeforeTheGapHidesNoMessageOfANewTopic(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := openArchived(t, vfs.NewMem(), "/s", tiering)
-		s.fill("T", "old", 5)
-		require.True(t, s.expire())
-		s.Follow()
-		s.wait(time.Minute)
-		master := openArchived(t, vfs.NewMem(), "/s", tiering)
-		master.fill("Other", "o", 200)
-		purge := Horizon{Before: time.Now().UnixMilli(), End: master.MaxPhyOffset()}
-		values := master.fill("T", "new", 5)
-		require.True(t, master.expire())
-		s.bucket.FS = master.bucket.FS // they share a bucket
-		s.bucket.down.Store(true)
-		fill := s.Backfill()
-		require.NoError(t, s.DropLog(false))
-		s.copyLog(master)
-		require.NoError(t, s.ContinueQueues(slices.Collect(master.QueueEnds), s.MaxPhyOffset()))
-		require.NoError(t, fill.QueueEndsKnown(s.MaxPhyOffset()))
-		s.SetHorizon("T", purge)
-		early := s.SkipHidden("T", true)
+	for _, answeredLate := range []bool{false, true} {
+		t.Run(fmt.Sprint("answered late=", answeredLate), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) { listBeforeTheGap(t, answeredLate) })
+		})
+	}
+}
 
-		s.bucket.down.Store(false)
-		require.NoError(t, fill.Close(fill.Gap()))
-		s.wait(time.Hour)
-		require.NoError(t, s.SkipHidden("T", true))
-		s.requireValues("T", values)
-		require.Error(t, early, "it has to be repeated")
-	})
+func listBeforeTheGap(t *testing.T, answeredLate bool) {
+	s := openArchived(t, vfs.NewMem(), "/s", tiering)
+	s.fill("T", "old", 5)
+	require.True(t, s.expire())
+	answer := make(chan struct{})
+	if answeredLate {
+		s.bucket.listed.Store(new(func() { <-answer }))
+	}
+	s.Follow()
+	s.wait(time.Minute)
+	master := openArchived(t, vfs.NewMem(), "/s", tiering)
+	master.fill("Other", "o", 200)
+	purge := Horizon{Before: time.Now().UnixMilli(), End: master.MaxPhyOffset()}
+	values := master.fill("T", "new", 5)
+	require.True(t, master.expire())
+	s.bucket.FS = master.bucket.FS // they share a bucket
+	s.bucket.down.Store(true)
+	fill := s.Backfill()
+	require.NoError(t, s.DropLog(false))
+	s.copyLog(master)
+	require.NoError(t, s.ContinueQueues(slices.Collect(master.QueueEnds), s.MaxPhyOffset()))
+	require.NoError(t, fill.QueueEndsKnown(s.MaxPhyOffset()))
+	close(answer)
+	synctest.Wait()
+	s.SetHorizon("T", purge)
+	early := s.SkipHidden("T", true)
+
+	s.bucket.down.Store(false)
+	require.NoError(t, fill.Close(fill.Gap()))
+	s.wait(time.Hour)
+	require.NoError(t, s.SkipHidden("T", true))
+	s.requireValues("T", values)
+	require.Error(t, early, "it has to be repeated")
 }
 
 // Nobody calls the result of Repairs while a third member is away.

@@ -332,7 +332,8 @@ func (a *Archive) load() error {
 
 func (a *Archive) list() error {
 	var segments []*segment
-	markers, asSlave, told := map[string]bool{}, a.asSlave(), a.losses.toldParts()
+	markers, asSlave := map[string]bool{}, a.asSlave()
+	told, drops := a.losses.beforeListing()
 	err := a.o.Bucket.List(a.ctx, func(name string, size int64) {
 		if s := parseName(name); s != nil {
 			s.stored, segments = size, append(segments, s)
@@ -348,8 +349,8 @@ func (a *Archive) list() error {
 	}
 	if a.compacts() {
 		a.replaceCatalog(segments)
-	} else {
-		a.replaceTierCatalog(segments, told)
+	} else if !a.replaceTierCatalog(segments, told, drops) {
+		return a.list()
 	}
 	a.markers, a.listed = markers, a.local.Clock.Now()
 	a.listedAsSlave.Store(asSlave)

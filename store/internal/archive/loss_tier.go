@@ -41,6 +41,7 @@ type tierLosses struct {
 	reserves map[string]time.Duration
 	// void means that the log was dropped since the last listing. The catalog may have topics that were deleted in the gap.
 	void    bool
+	drops   int  // how often void was set
 	stopped bool // what stopsAtLoss was in the last round
 	dirty   bool
 	saveDue time.Time
@@ -118,18 +119,22 @@ func (a *Archive) stillWanted(s *segment) bool {
 		!s.expired(Policy{Known: true, Reserve: a.losses.reserves[s.Topic]}, a.now())
 }
 
-// toldParts is called before a listing, which says nothing of the parts that are told later.
-func (l *tierLosses) toldParts() []Offer {
+// beforeListing is called before a listing, which says nothing of the parts that are told later, nor of a later gap.
+func (l *tierLosses) beforeListing() (told []Offer, drops int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return slices.Collect(maps.Keys(l.told))
+	return slices.Collect(maps.Keys(l.told)), l.drops
 }
 
-// replaceTierCatalog takes a new listing, and reports the segments that have left it before their time.
-func (a *Archive) replaceTierCatalog(segments []*segment, told []Offer) {
+// replaceTierCatalog takes a new listing, and reports the segments that have left it before their time. It refuses one
+// that began before the log was dropped.
+func (a *Archive) replaceTierCatalog(segments []*segment, told []Offer, drops int) (taken bool) {
 	l, stops, asSlave := &a.losses, a.stopsAtLoss(), a.asSlave()
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if drops != l.drops {
+		return false
+	}
 	listed, lost := catalog{deletedBefore: a.catalog.deletedBefore}, map[segment]bool{}
 	listed.replace(segments)
 	// A slave may not have applied a purge or a deletion yet, so it reports a loss only once it is master.
@@ -162,6 +167,7 @@ func (a *Archive) replaceTierCatalog(segments []*segment, told []Offer) {
 	}
 	clear(l.reserves)
 	l.void, l.dirty = false, true
+	return true
 }
 
 // watchTier notes changes of retention, and asks for a listing once a lost segment no longer has to stop reads.
@@ -202,6 +208,7 @@ func (a *Archive) forgetTier() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.void = true
+	l.drops++
 	clear(l.told)
 	return removeSealed(a.tierInventory())
 }
