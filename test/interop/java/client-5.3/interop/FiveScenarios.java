@@ -11,6 +11,7 @@ import static interop.Harness.fails;
 import static interop.Harness.until;
 
 import org.apache.rocketmq.client.consumer.DefaultMQPushConsumer;
+import org.apache.rocketmq.client.consumer.MessageSelector;
 import org.apache.rocketmq.client.consumer.listener.ConsumeOrderlyStatus;
 import org.apache.rocketmq.client.consumer.listener.MessageListenerOrderly;
 import org.apache.rocketmq.client.exception.MQBrokerException;
@@ -67,6 +68,7 @@ final class FiveScenarios {
         add("auto-batch", 120, FiveScenarios::autoBatch);
         add("batch-cq", 120, FiveScenarios::batchCq);
         add("batch-cq-auto", 120, FiveScenarios::batchCqAuto);
+        add("batch-cq-sql92", 120, FiveScenarios::batchCqSql92);
         add("timer-exact", 120, FiveScenarios::timerExact);
         add("timer-too-far", 120, FiveScenarios::timerTooFar);
         add("timer-past", 120, FiveScenarios::timerPast);
@@ -158,6 +160,28 @@ final class FiveScenarios {
         long inner = c.msgs.stream().filter(m -> (m.getSysFlag() & 0x80) != 0).count();
         check(inner > 0, "no inner batch");
         return inner + " of 100 messages with one tag came in inner batches";
+    }
+
+    private static String batchCqSql92(Scenario s) throws Throwable {
+        String t = s.topic(1, Map.of("queue.type", "BatchCQ")), g = s.group();
+        DefaultMQProducer p = s.producer();
+        int n = 0;
+        for (String batch : List.of("nyny", "nnnn", "yyyy", "nnny")) {
+            List<Message> l = new ArrayList<>();
+            for (char wanted : batch.toCharArray()) {
+                Message m = new Message(t, utf8("b" + n++));
+                m.putUserProperty("wanted", "" + wanted);
+                l.add(m);
+            }
+            p.send(l);
+        }
+        DefaultMQPushConsumer c = s.push(g);
+        c.subscribe(t, MessageSelector.bySql("wanted = 'y'"));
+        Received got = new Received(c);
+        c.start();
+        got.await(7, 60000);
+        eq("[b1, b10, b11, b15, b3, b8, b9]", got.set().toString(), "matched");
+        return "7 of 16, from batches that match in part, not at all and wholly";
     }
 
     private static String timerExact(Scenario s) throws Throwable {
