@@ -108,7 +108,7 @@ func (svc *Service) AwaitsCommit(q pop.GroupQueue) bool {
 	return arrived && end >= svc.o.Store.MaxOffset(q.Topic, q.QueueID)
 }
 
-// settle finishes the retries that the consumer has had. If it is gone, the others go to the next one.
+// settle finishes the retries that the consumer has had. If it or its queue is gone, the others go to the next one.
 func (svc *Service) settle(k groupTopic, r *popRetries) (goesOn, awaitsPull bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -116,13 +116,15 @@ func (svc *Service) settle(k groupTopic, r *popRetries) (goesOn, awaitsPull bool
 		committed, _ := svc.o.Offsets.Query(k.group, k.topic, r.queueID)
 		last := svc.o.Offsets.LastPull(k.group, k.topic, r.queueID)
 		r.disturbed = r.disturbed || last.Conn != r.conn.ID()
+		t := svc.o.Topics.Get(k.topic)
+		removed := t == nil || r.queueID >= t.Config.ReadQueueNums
 		finished := !r.disturbed && r.sent == nil && r.proof > 0 && r.proof <= committed && committed <= last.Next
 		if finished {
 			for q, end := range r.arrived {
 				svc.o.Pop.FinishRetries(q, end)
 			}
 		}
-		if finished || r.disturbed || clients.Closed(r.conn) {
+		if finished || removed || r.disturbed || clients.Closed(r.conn) {
 			r.conn, r.sent, r.arrived, r.disturbed = nil, nil, nil, false
 		}
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	. "skylark/broker/internal/brokertest"
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/ops"
@@ -34,4 +35,28 @@ func TestDiagnosisBlamesNoMemberForRetriesThatALitePullConsumerHasGot(t *testing
 			})
 		})
 	}
+}
+
+// No later message comes in that queue, so no commit can prove that the application has had the first retry.
+func TestLitePullConsumerGetsRetriesAfterTheirQueueIsRemoved(t *testing.T) {
+	twoBrokers(t, "", func(f *fleet) {
+		f.a.CreateTopic("T", 2, 6)
+		f.a.MustSend("T", 0, "", "late")
+		f.a.MustSend("T", 1, "", "early")
+		Elapse(time.Second)
+		for id, invisible := range []time.Duration{10 * time.Minute, time.Second} {
+			require.Len(f, Bodies(f, f.a.Do(PopRequest("T", id, 1, invisible, 0, nil))), 1)
+		}
+		p := f.a.Dial()
+		read := func(id int, d time.Duration) (got []string) {
+			beatFor(d, f.member(p, "lite", body.Clustering, body.ConsumeActively), func() {
+				more, _ := p.PullOn(id, 1)
+				got = append(got, more...)
+			})
+			return got
+		}
+		require.Equal(f, []string{"early"}, read(1, 5*time.Minute))
+		f.must("topic update", shrinkToOne)
+		require.Equal(f, []string{"early", "late"}, read(0, 10*time.Minute))
+	})
 }
