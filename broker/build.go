@@ -263,7 +263,7 @@ func (b *Broker) buildManage() {
 		Delivery: b.delivery, Retries: b.retries, Produce: b.produce, Cluster: b.cluster,
 		NewStatic:       b.consume.NoteNewStatic,
 		ForgetSendBacks: b.consume.ForgetSendBacks, Deleting: b.consume.NoteDeletions, LiteQueues: b.lite.QueuesOf,
-		PassedOver: b.passedOver, Roster: b.roster, KeepLite: b.lite.Keep,
+		PassedOver: b.passedOver, Roster: b.roster, Stale: b.stale, KeepLite: b.lite.Keep,
 		Resets: b.resets, NewQueues: b.newQueues, AwaitsCommit: b.consume.AwaitsCommit,
 		RegisterTopics: b.registrar.RegisterTopics, StaticQueues: b.staticQueues, Horizons: b.horizons,
 		Passed: b.retire.Passed, Elections: b.cluster.Elections,

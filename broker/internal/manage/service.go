@@ -21,6 +21,7 @@ import (
 	"skylark/broker/internal/resets"
 	"skylark/broker/internal/retries"
 	"skylark/broker/internal/roster"
+	"skylark/broker/internal/stale"
 	"skylark/broker/internal/static"
 	"skylark/broker/lock"
 	"skylark/broker/offset"
@@ -53,6 +54,7 @@ type Options struct {
 	Groups       *group.Manager
 	Offsets      *offset.Manager
 	Roster       *roster.Table
+	Stale        *stale.Table
 	Filters      *consumerfilter.Manager
 	Locks        *lock.RebalanceLockManager
 	Consumers    *conn.ConsumerManager

@@ -132,16 +132,17 @@ func (svc *Service) awaitGroupsOf(addr string, since int64) error {
 		return err
 	}
 	var list []stale.Subscriber
+	var groups []string
 	for key, offsets := range theirs.OffsetTable {
 		name, group, _ := lightname.SplitKey(key)
 		s, t := stale.Subscriber{Group: group, Topic: name}, svc.o.Topics.Get(name)
 		if t != nil && len(offsets) > 0 && svc.isOrdinary(name) && svc.o.Writable(name) == nil && !insight.IsOwnGroup(group) &&
 			svc.lacksOffset(s, Range(0, t.Config.ReadQueueNums)) { // hidden queues are left to awaitInHidden
-			list = append(list, s)
+			list, groups = append(list, s), append(groups, group)
 		}
 	}
 	svc.await(since, list...)
-	return svc.oweBroadcastersOf(addr, "", since)
+	return cmp.Or(svc.oweBroadcastersOf(addr, "", since), svc.createGroupsOf(addr, groups))
 }
 
 // hasArrived reports whether no queue is left in which a group lacks an offset. A hidden queue may return.

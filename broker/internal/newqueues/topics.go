@@ -100,13 +100,14 @@ func (svc *Service) startGroupsOf(addr, name string, queues int32) error {
 		}
 	}
 	return svc.createGroupsOf(addr, slices.DeleteFunc(list.GroupList, func(group string) bool {
-		return svc.o.Groups.Get(group) != nil || len(svc.o.Offsets.Offsets(group, name)) == 0
+		return len(svc.o.Offsets.Offsets(group, name)) == 0
 	}))
 }
 
 // createGroupsOf creates groups as their first heartbeats would, so that metrics and drains see their lag. It leaves out
 // those of which the other broker has only kept the offsets.
 func (svc *Service) createGroupsOf(addr string, groups []string) error {
+	groups = slices.DeleteFunc(groups, func(group string) bool { return svc.o.Groups.Get(group) != nil })
 	if len(groups) == 0 || !svc.o.Config.Broker().AutoCreateSubscriptionGroup {
 		return nil
 	}

@@ -38,6 +38,18 @@ func (t *Table) Awaits(s Subscriber) bool {
 	return t.AwaitedSince(s) != 0 || t.AwaitedSince(Everyone) != 0
 }
 
+// OwedTopics returns the topics that a group does not begin at the end: it is awaited there, or has consumed a deleted topic
+// of that name.
+func (t *Table) OwedTopics(group string) (list []string) {
+	prefix := Subscriber{Group: group}.name()
+	for name := range t.topics.All() {
+		if topic, awaited := strings.CutPrefix(name, prefix); awaited || t.Consumed(group, name) {
+			list = append(list, topic)
+		}
+	}
+	return list
+}
+
 // Await sets the result of AwaitedSince for those that have none.
 func (t *Table) Await(since int64, list []Subscriber) { t.await(since, list, false) }
 

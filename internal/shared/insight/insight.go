@@ -80,7 +80,7 @@ type PulledQueue struct {
 	Topic string            `json:"topic"`
 	ID    int32             `json:"id"`
 	Done  codec.QueueOffset `json:"done"`
-	// Begun is false if the group has only pulled other queues of the topic.
+	// Begun is false if the group has only pulled other queues of the topic, or is owed it and has yet to come.
 	Begun bool `json:"begun,omitempty"`
 }
 

@@ -1,0 +1,54 @@
+package operations_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	. "skylark/broker/internal/brokertest"
+)
+
+// madeAgain recreates T while the group away is stopped. The group g reads the one message of the new topic.
+func (f *fleet) madeAgain() {
+	f.a.CreateGroup("away", nil)
+	f.a.Commit("away", "T", 1, 3)
+	f.a.RemoveTopic("T")
+	f.a.CreateTopic("T", 2, 6)
+	f.a.MustSend("T", 1, "", "x")
+	Elapse(time.Second)
+	f.a.Commit("g", "T", 1, 1)
+}
+
+func TestDrainWaitsForAStoppedGroupOfATopicThatWasMadeAgain(t *testing.T) {
+	eachDrain(t, "returns", func(f *fleet, command, args string) {
+		f.madeAgain()
+		outages["restart"](f, nil)
+		f.fails(command, args, "away")
+		f.a.Commit("away", "T", 1, 1)
+		f.must(command, args)
+	})
+	eachDrain(t, "is deleted", func(f *fleet, command, args string) {
+		f.madeAgain()
+		f.must("group delete", "group=away")
+		f.must(command, args)
+	})
+	eachDrain(t, "reads another topic", func(f *fleet, command, args string) {
+		f.madeAgain()
+		f.a.Dial().Beat("c", Consumer(f, "away", 1, "U *"))
+		f.must(command, args)
+	})
+}
+
+func TestShrinkWaitsForAGroupThatBeganWhileTheBrokerWasAway(t *testing.T) {
+	withOldTopic(t, func(f *fleet) {
+		const shrink = "topic=T brokers=broker-b queues=1"
+		absences["restart"](f, func() { f.beginOnA("away") })
+		f.b.SendN("T", 1, 3)
+		Elapse(time.Minute)
+		f.fails("topic update", shrink, "(away: 5)")
+		require.Equal(f, []string{"m0", "m1", "m2"}, beginPulling(f, "away", 1, true))
+		f.b.Commit("away", "T", 1, 5)
+		f.must("topic update", shrink)
+	})
+}
