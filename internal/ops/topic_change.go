@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"skylark/broker/topic"
 	"skylark/client"
@@ -34,12 +35,14 @@ type TopicSpec struct {
 
 	noDrain bool
 	abandon abandoned
+	grace   *time.Duration
 }
 
 // TopicUpdate is a change of an existing topic.
 type TopicUpdate struct {
 	TopicSpec
 	NoDrain bool     `json:"noDrain,omitempty" help:"remove queues at once, which hides their unread messages"`
+	Grace   string   `json:"grace,omitempty" default:"55s" help:"time for producers to leave the queues that are removed"`
 	Abandon []string `json:"abandon,omitempty" help:"remove queues even if these groups or offline clients (GROUP/CLIENT) miss messages"`
 }
 
@@ -167,8 +170,8 @@ func (s *Session) planTopic(ctx context.Context, p *Plan, b Broker, spec *TopicS
 		if isCompacted(old) {
 			s.warnf("topic %s is compacted, and new readers will miss the keys of the removed queues", spec.Name)
 		}
-		return (&shrink{s: s, broker: b, before: before, after: h, abandon: spec.abandon, broadcasts: broadcastGroups{}}).
-			plan(ctx, p, action, !spec.noDrain)
+		return (&shrink{s: s, broker: b, before: before, after: h, abandon: spec.abandon, broadcasts: broadcastGroups{},
+			grace: *cmp.Or(spec.grace, new(shrinkGrace))}).plan(ctx, p, action, !spec.noDrain)
 	}
 	p.addRequest(s, b, action, Request(codec.ReqUpdateAndCreateTopic, &h))
 	return nil
@@ -220,8 +223,12 @@ func (s *Session) CreateTopic(ctx context.Context, spec *TopicSpec) (*Plan, erro
 
 // UpdateTopic changes a topic at the brokers that have it.
 func (s *Session) UpdateTopic(ctx context.Context, a *TopicUpdate) (*Plan, error) {
+	grace, err := parseSpan("grace", cmp.Or(a.Grace, "0s"))
+	if err != nil {
+		return nil, err
+	}
 	spec := &a.TopicSpec
-	spec.noDrain, spec.abandon = a.NoDrain, a.Abandon
+	spec.noDrain, spec.abandon, spec.grace = a.NoDrain, a.Abandon, &grace
 	configs, err := s.TopicConfigs(ctx, s.mastersNamed(spec.Brokers), spec.Name)
 	if err != nil {
 		return nil, err

@@ -15,6 +15,9 @@ import (
 	"skylark/internal/shared/insight"
 )
 
+// shrinkGrace is the default of --grace. A proxy keeps a route for 20 s, and its clients for 30 s more.
+const shrinkGrace = 55 * time.Second
+
 // shrink removes the last queues of a topic from one broker, after its groups have finished them.
 type shrink struct {
 	s             *Session
@@ -24,6 +27,8 @@ type shrink struct {
 	abandon       abandoned
 	// waitLimit is how long the unread messages may stay as many.
 	waitLimit time.Duration
+	// grace is how long producers may still send to the queues. Once those are gone, their sends fail without a retry.
+	grace time.Duration
 }
 
 // unread is what the groups have left in the queues that go.
@@ -278,10 +283,17 @@ func (sh *shrink) run(ctx context.Context, p *Plan) error {
 		return err
 	}
 	const maxTries = 10
+	closed := time.Now()
 	for range maxTries {
 		drained, err := sh.awaitDrained(ctx, p)
 		if err != nil {
 			return err
+		}
+		if rest := sh.grace - time.Since(closed); rest > 0 && slices.Max(drained) > 0 { // else nobody has ever sent to them
+			if p.waitsFor(errGrace.Error()); !Wait(ctx, rest) {
+				return ctx.Err()
+			}
+			continue
 		}
 		final := context.WithoutCancel(ctx) // an interruption must not hide a message
 		err = sh.update(final, removed)

@@ -51,7 +51,7 @@ func TestShrinkDrainsQueuesThatWereOnlyWritten(t *testing.T) {
 		require.ErrorContains(f, p.Run(f.Context(), nil), "5 unread messages")
 
 		f.a.Commit("g", "T", 3, 5)
-		f.must("topic update", shrinkToOne)
+		f.must("topic update", shrinkToOne+" grace=0s")
 		require.Equal(f, []string{"healthy: "}, f.findings())
 	})
 }

@@ -54,7 +54,7 @@ func TestChangesOfATopic(t *testing.T) {
 	s.startProducer()
 	expect(s.sendSeveral("more"))
 	unread := s.sendSeveral("unread")
-	change(t, name, "topic update TOPIC -q 1 -y")
+	change(t, name, "topic update TOPIC -q 1 --grace 0s -y")
 	expect(append(unread, s.sendSeveral("fewer")...))
 	change(t, name, "topic delete TOPIC -y", "topic create TOPIC -q 2")
 	again := s.sendSeveral("again")

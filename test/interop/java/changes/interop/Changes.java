@@ -121,7 +121,7 @@ public final class Changes {
                     while (c.isRunning()) note(c.poll(200));
                 };
         new Thread(loop).start();
-        if (tells) admin("topic update NAME -q 1 -y");
+        if (tells) admin("topic update NAME -q 1 --grace 0s -y");
         await();
         c.shutdown();
     }
@@ -137,7 +137,7 @@ public final class Changes {
         String plan = admin("topic update NAME -q 1 --dry-run");
         if (!plan.contains(name + "A must return")) throw new AssertionError(plan);
         start("A");
-        admin("topic update NAME -q 1 -y");
+        admin("topic update NAME -q 1 --grace 0s -y");
         await();
     }
 
@@ -176,10 +176,10 @@ public final class Changes {
         if (kind.equals("poll_broadcast") && System.getenv("CLIENT_VERSION").startsWith("4")) { // it tells no offsets
             admin("topic update NAME --write-queues 1 -y");
             await();
-            admin("topic update NAME -q 1 --abandon NAME -y");
+            admin("topic update NAME -q 1 --abandon NAME --grace 0s -y");
             send("fewer", 1, 0);
         } else {
-            admin("topic update NAME -q 1 -y");
+            admin("topic update NAME -q 1 --grace 0s -y");
         }
         await();
     }

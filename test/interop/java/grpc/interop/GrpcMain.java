@@ -322,7 +322,7 @@ public final class GrpcMain {
                     return ConsumeResult.SUCCESS;
                 });
         String again = "topic delete TOPIC -y;topic create TOPIC -q 2";
-        for (String change : List.of("topic update TOPIC -q 4", "topic update TOPIC -q 1 -y", again)) {
+        for (String change : List.of("topic update TOPIC -q 4", "topic update TOPIC -q 1 --grace 0s -y", again)) {
             for (String line : change.split(";")) s.admin(line);
             for (int i = 0; i < 8; i++) {
                 awaited.add(change + i);

@@ -1,0 +1,30 @@
+package operations_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	. "skylark/broker/internal/brokertest"
+)
+
+// A proxy keeps a route for 20 s, and its client for 30 s more. The consumer keeps up, so it does not hold the queue.
+func TestShrinkRefusesNoProducerThatHasTheOldRoute(t *testing.T) {
+	threeMessages(t, func(f *fleet) {
+		f.a.Commit("g", "T", 1, 3)
+		p, err := f.plan("topic update", shrinkToOne)
+		require.NoError(f, err)
+		done := make(chan error, 1)
+		go func() { done <- p.Run(f.Context(), nil) }()
+		for range 5 {
+			Elapse(10 * time.Second)
+			f.a.MustSend("T", 1, "", "x")
+		}
+		Elapse(20 * time.Second)
+		require.Empty(f, done, "the late messages are unread")
+		f.a.Commit("g", "T", 1, 8)
+		require.NoError(f, <-done)
+		require.EqualValues(f, 1, f.a.Topics.Get("T").Config.ReadQueueNums)
+	})
+}
