@@ -223,7 +223,7 @@ func (s *Session) CreateTopic(ctx context.Context, spec *TopicSpec) (*Plan, erro
 
 // UpdateTopic changes a topic at the brokers that have it.
 func (s *Session) UpdateTopic(ctx context.Context, a *TopicUpdate) (*Plan, error) {
-	grace, err := parseSpan("grace", cmp.Or(a.Grace, "0s"))
+	grace, err := parseSpan("grace", cmp.Or(a.Grace, shrinkGrace.String()))
 	if err != nil {
 		return nil, err
 	}

@@ -22,7 +22,7 @@ func TestRemovedQueuesAreDrainedFirst(t *testing.T) {
 		return [2]int32{*c.Queues, *c.WriteQueues}
 	}
 	plan, err := s.session().UpdateTopic(t.Context(),
-		&ops.TopicUpdate{TopicSpec: ops.TopicSpec{Name: "T", Queues: new(int32(2))}})
+		&ops.TopicUpdate{TopicSpec: ops.TopicSpec{Name: "T", Queues: new(int32(2))}, Grace: "0s"})
 	require.NoError(t, err)
 	waits := 0
 	plan.Waiting = func(string) {
