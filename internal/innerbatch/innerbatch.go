@@ -4,6 +4,7 @@ package innerbatch
 import (
 	"fmt"
 	"iter"
+	"slices"
 
 	"skylark/codec"
 )
@@ -36,6 +37,25 @@ func Entry(batch *codec.Record, at codec.QueueOffset) (codec.Record, bool) {
 		return rec, rec.QueueOffset == at
 	}
 	return codec.Record{}, false
+}
+
+// Named returns the messages of a record that a client knows by an id. The id of an inner batch stands for all of them.
+func Named(rec *codec.Record, id string) (named []codec.Record) {
+	hasKey := func(r *codec.Record) bool {
+		key, ok := r.Property(codec.PropUniqKey)
+		return ok && string(key) == id
+	}
+	whole := hasKey(rec) || id == string(codec.AppendOffsetMsgID(nil, rec.StoreHost, rec.PhyOffset))
+	messages := slices.Values([]codec.Record{*rec})
+	if rec.IsInnerBatch() {
+		messages = Unpack(rec, rec.QueueOffset)
+	}
+	for m := range messages {
+		if whole || hasKey(&m) {
+			named = append(named, m)
+		}
+	}
+	return named
 }
 
 // entryProperties adds what an entry lacks of its batch's properties, if there is room. Filters look at both.

@@ -1,7 +1,6 @@
 package consume
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"math"
@@ -33,6 +32,21 @@ func (svc *Service) SendBack(h *codec.ConsumerSendMsgBackRequestHeader, owner st
 		return 0, refusal.Newf(codec.RespNoPermission, "the broker[%s] sending message is forbidden",
 			svc.o.Self.Addr.Text)
 	}
+	failed, err := svc.findFailed(h)
+	var last store.PhyOffset
+	for i := range failed {
+		end, err := svc.copyFailed(h, g, &failed[i], owner)
+		if err != nil {
+			return 0, err
+		}
+		last = max(last, end)
+	}
+	return last, err
+}
+
+// findFailed returns the messages that a send-back means. Its offset alone may mean another message by now, if it is from
+// a part of the log that a failover has cut off, or from the source of a mirror.
+func (svc *Service) findFailed(h *codec.ConsumerSendMsgBackRequestHeader) ([]codec.Record, error) {
 	raw, _, err := svc.o.Store.FindRecord(h.Offset)
 	var rec codec.Record
 	if err == nil {
@@ -41,26 +55,37 @@ func (svc *Service) SendBack(h *codec.ConsumerSendMsgBackRequestHeader, owner st
 	if err == nil && codec.IsReplicationTopic(string(rec.Topic)) {
 		err = store.ErrNotFound
 	}
-	if svc.o.Refers != nil && svc.o.Refers() && (err != nil || !isNamed(&rec, h.OriginMsgID)) {
-		err = errors.New("it is one of the mirror's source")
-	} else if errors.Is(err, store.ErrNotFound) && h.Offset < svc.o.Store.MinPhyOffset() {
-		return 0, &refusal.Error{Code: codec.RespSystemError, Cause: protocol.Expired,
-			Remark: fmt.Sprintf(protocol.SendBackRemark, h.Offset)}
-	}
-	if err != nil {
-		return 0, &refusal.Error{Code: codec.RespSystemError, Cause: protocol.Unreadable,
-			Remark: fmt.Sprintf(protocol.SendBackRemark+" (%v)", h.Offset, err)}
-	}
-	if svc.o.Store.Hidden(&rec) {
-		return 0, nil // after an error, the client would send a copy itself
-	}
-	if rec.IsInnerBatch() && h.QueueOffset != nil {
+	if err == nil && rec.IsInnerBatch() && h.QueueOffset != nil {
 		var ok bool
 		if rec, ok = innerbatch.Entry(&rec, *h.QueueOffset); !ok {
-			return 0, refusal.Newf(codec.RespMessageIllegal, "the batch at %d has no queue offset %d", h.Offset, *h.QueueOffset)
+			return nil, refusal.Newf(codec.RespMessageIllegal, "the batch at %d has no queue offset %d", h.Offset, *h.QueueOffset)
 		}
 	}
-	dead, from := isDead(h, g, &rec), originTopic(h, &rec)
+	failed := []codec.Record{rec}
+	if err == nil && h.OriginMsgID != "" {
+		if failed = innerbatch.Named(&rec, h.OriginMsgID); len(failed) == 0 {
+			err = errors.New("the message there has another id")
+		}
+	}
+	switch {
+	case err == nil && svc.o.Store.Hidden(&rec):
+		return nil, nil // after an error, the client would send a copy itself
+	case err == nil:
+		return failed, nil
+	case svc.o.Refers != nil && svc.o.Refers():
+		err = errors.New("it is one of the mirror's source")
+	case errors.Is(err, store.ErrNotFound) && h.Offset < svc.o.Store.MinPhyOffset():
+		return nil, &refusal.Error{Code: codec.RespSystemError, Cause: protocol.Expired,
+			Remark: fmt.Sprintf(protocol.SendBackRemark, h.Offset)}
+	}
+	return nil, &refusal.Error{Code: codec.RespSystemError, Cause: protocol.Unreadable,
+		Remark: fmt.Sprintf(protocol.SendBackRemark+" (%v)", h.Offset, err)}
+}
+
+// copyFailed is SendBack for one message.
+func (svc *Service) copyFailed(h *codec.ConsumerSendMsgBackRequestHeader, g *group.Group, rec *codec.Record,
+	owner string) (store.PhyOffset, error) {
+	dead, from := isDead(h, g, rec), originTopic(h, rec)
 	if !dead && g.Config.RetryQueueNums <= 0 || dead && from == codec.DLQTopic(g.Name) {
 		return 0, nil // the group wants no retries, or has the dead letter already
 	}
@@ -73,7 +98,7 @@ func (svc *Service) SendBack(h *codec.ConsumerSendMsgBackRequestHeader, owner st
 		svc.rememberCopy(key, earlier)
 		return earlier.end, nil
 	}
-	m, t, err := svc.retryMessage(h, g, &rec, dead)
+	m, t, err := svc.retryMessage(h, g, rec, dead)
 	if err != nil {
 		return 0, err
 	}
@@ -92,13 +117,6 @@ func (svc *Service) SendBack(h *codec.ConsumerSendMsgBackRequestHeader, owner st
 			"phyOffset", int64(rec.PhyOffset), "reconsumeTimes", rec.ReconsumeTimes)
 	}
 	return put.EndOffset, nil
-}
-
-// isNamed reports whether a client may know a record by an id. The messages of a batch have their own.
-func isNamed(rec *codec.Record, id string) bool {
-	key, _ := rec.Property(codec.PropUniqKey)
-	return id == "" || id == string(key) || id == string(codec.AppendOffsetMsgID(nil, rec.StoreHost, rec.PhyOffset)) ||
-		rec.IsInnerBatch() && bytes.Contains(rec.Body, []byte(id))
 }
 
 // originTopic is the topic under which a group's retry or dead letter of a record is known. The retry of one of its own

@@ -105,7 +105,8 @@ func replayGolden(t *testing.T, dir string) {
 			continue // unknown: no answer, as Java
 		}
 		if req.Code == codec.ReqConsumerSendMsgBack { // the captured offset is one of Java's log
-			req.SetInt("offset", int64(LogOffset(t, b.MustSend(req.Get("originTopic"), 0, "", "m"))))
+			sent := b.MustSend(req.Get("originTopic"), 0, "UNIQ_KEY\x01"+req.Get("originMsgId"), "m")
+			req.SetInt("offset", int64(LogOffset(t, sent)))
 		}
 		req.Flag = 0 // an answer to a one-way request is wanted here, too
 		answer := replay(t, nc, req)

@@ -3,6 +3,7 @@ package messaging_test
 import (
 	"fmt"
 	"path"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -128,7 +129,7 @@ func TestInnerBatchRefused(t *testing.T) {
 }
 
 // A consumer that waits with a tag gets an inner batch without a tag of its own that has one of its messages, and the
-// group's retries of single messages work (a batch cannot be given back, as in Java: clients send the message then).
+// group's retries of single messages work (a send-back that names no message of a batch is refused, as in Java).
 func TestInnerBatchConsumers(t *testing.T) {
 	t.Parallel()
 	b := StartBroker(t, "")
@@ -221,4 +222,23 @@ func TestPopFiltersTheMessagesOfAnInnerBatchBySQL(t *testing.T) {
 		f("c", "of = 'batch'", "red", "blue")
 		b.Stop()
 	})
+}
+
+// A consumer names a message of a batch by its id. One that cannot unpack the batch knows only the id of the whole.
+func TestSendBackFromInnerBatch(t *testing.T) {
+	for id, want := range map[string][]string{"second": {"y"}, "U0002": {"z"}, "U": {"x", "y", "z"}} {
+		synctest.Test(t, func(t *testing.T) {
+			b := Start(t, Setup{FS: vfs.NewMem(), Virtual: true})
+			b.CreateBatchTopic("B", 1)
+			data := slices.Concat(BatchEntry(t, "x", "UNIQ_KEY\x01first"), BatchEntry(t, "y", "UNIQ_KEY\x01second"),
+				BatchEntry(t, "z", ""))
+			at := LogOffset(t, b.Do(BatchRequest("B", "UNIQ_KEY\x01U", data)))
+			for level, to := range map[int32]string{1: codec.RetryTopic("g"), -1: codec.DLQTopic("g")} {
+				Permitted(t, b.SendBack("g", at, level, func(h *codec.ConsumerSendMsgBackRequestHeader) { h.OriginMsgID = id }))
+				time.Sleep(2 * time.Second)
+				b.RequireQueue(to, 0, want...)
+				require.Equal(t, "B", Prop(t, b.All(to, 0)[0], codec.PropRetryTopic))
+			}
+		})
+	}
 }

@@ -206,3 +206,23 @@ func TestGoClientLetsGoOnlyOfExpiredMessages(t *testing.T) {
 		require.False(t, answered(b.Store().MaxPhyOffset()+100))
 	})
 }
+
+// After a failover that cut the log, the offset of a message that a consumer holds may belong to another one.
+func TestSendBackRetriesNoOtherMessage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := Start(t, Setup{FS: vfs.NewMem(), Virtual: true})
+		sent := b.MustSend("T", 0, "UNIQ_KEY\x01new", "m")
+		back := func(id string) *codec.Command {
+			return b.SendBack("G", LogOffset(t, sent), -1, func(h *codec.ConsumerSendMsgBackRequestHeader) { h.OriginMsgID = id })
+		}
+		for _, cutOff := range []string{"old", OffsetMsgID(SinkAddr, LogOffset(t, sent))} {
+			answer := back(cutOff)
+			require.Equal(t, codec.RespSystemError, answer.Code, "only an error makes the client use its own copy")
+			require.Equal(t, protocol.Unreadable, protocol.CauseOf(answer))
+		}
+		Permitted(t, back("new"))
+		Permitted(t, back(sent.Get("msgId")))
+		synctest.Wait()
+		b.RequireQueue(codec.DLQTopic("G"), 0, "m", "m")
+	})
+}

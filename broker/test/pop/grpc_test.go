@@ -279,6 +279,25 @@ func TestGRPCConsumerGoesOnWithoutASlave(t *testing.T) {
 	require.Equal(t, "next", string(c.Receive(1, nil)[0].Body))
 }
 
+// The SDKs name the message that they give up by the id under which they have received it.
+func TestGRPCGivesUpAMessageByItsID(t *testing.T) {
+	b := StartGRPC(t, "")
+	b.CreateBatchTopic("B", 1)
+	b.CreateGroup("G", nil)
+	b.Commit("G", "B", 0, 0)
+	two := append(BatchEntry(t, "own id", "UNIQ_KEY\x01own"), BatchEntry(t, "no id", "")...)
+	Permitted(t, b.Do(BatchRequest("B", "UNIQ_KEY\x01U", two)))
+	Permitted(t, b.Do(BatchRequest("B", "", two)))
+	b.WaitQueue("B", 0, 4)
+	c := b.SDK(grpcclient.Options{Topic: "B", Group: "G"})
+	for _, m := range c.Receive(4, nil) {
+		require.NoError(t, grpcclient.Check(c.API.ForwardMessageToDeadLetterQueue(c.Ctx,
+			&v2.ForwardMessageToDeadLetterQueueRequest{Topic: c.Topic, Group: c.Group, MessageId: m.SystemProperties.MessageId,
+				ReceiptHandle: m.SystemProperties.GetReceiptHandle()})))
+	}
+	b.RequireQueue(codec.DLQTopic("G"), 0, "own id", "no id", "own id", "no id")
+}
+
 func TestGRPCConsumerGoesOnWithAFullDisk(t *testing.T) {
 	fs := &fillingFS{FS: vfs.NewMem()}
 	b := Start(t, WithGRPC(t, Setup{FS: fs, Conf: "cleanFileForciblyEnable=false\ncleanResourceInterval=10\n"}))

@@ -8,6 +8,7 @@ import (
 
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/innerbatch"
 	"skylark/internal/shared/access"
 	"skylark/internal/shared/backend"
 	"skylark/internal/shared/resperr"
@@ -72,11 +73,7 @@ func (s *session) leader(r *request, topic string) (string, error) {
 func (s *session) forwardToHolder(r *request, at codec.PhyOffset, id string) {
 	for _, broker := range s.allBrokers() {
 		rec, _ := s.cluster.Record(s.ctx, broker, at) // another broker may have it
-		if rec == nil {
-			continue
-		}
-		key, ok := rec.Property(codec.PropUniqKey)
-		if ok && string(key) == id || string(codec.AppendOffsetMsgID(nil, rec.StoreHost, at)) == id {
+		if rec != nil && len(innerbatch.Named(rec, id)) > 0 {
 			s.relay(r, broker, r.finish)
 			return
 		}
