@@ -63,6 +63,9 @@ func (batch *Batch) buildMessage(t *topic.Topic, dead bool) error {
 		}
 		return batch.markInnerBatch()
 	}
+	if dead { // the marks of a transaction or a timer are left over from the original
+		return nil
+	}
 	return batch.route(&s)
 }
 

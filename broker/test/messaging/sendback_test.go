@@ -226,3 +226,18 @@ func TestSendBackRetriesNoOtherMessage(t *testing.T) {
 		b.RequireQueue(codec.DLQTopic("G"), 0, "m", "m")
 	})
 }
+
+// The copy that a consumer sends has the properties of the original. Not all clients remove the mark of a transaction.
+func TestDeadLetterThatAConsumerSendsIsNotHeldBack(t *testing.T) {
+	for _, left := range []string{"TRAN_MSG\x01true\x02PGROUP\x01p", "TIMER_DELAY_SEC\x013600"} {
+		synctest.Test(t, func(t *testing.T) {
+			b := Start(t, Setup{FS: vfs.NewMem(), Virtual: true})
+			Permitted(t, b.Do(SendWith(codec.RetryTopic("G"), []byte("m"), func(h *codec.SendMessageHeader) {
+				h.ReconsumeTimes, h.MaxReconsumeTimes, h.HasMax = 3, 2, true
+				h.Properties = codec.Field{Value: []byte("DELAY\x015\x02RETRY_TOPIC\x01T\x02" + left)}
+			})))
+			synctest.Wait()
+			require.Len(t, b.All(codec.DLQTopic("G"), 0), 1, left)
+		})
+	}
+}
