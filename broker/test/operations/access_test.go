@@ -335,3 +335,17 @@ func TestLongBodyIsNotParsedWithoutAnyRight(t *testing.T) {
 		require.Equal(t, codec.RespInvalidParameter, b.AddUser("creator", "Topic:T Create").Do(long()).Code)
 	})
 }
+
+// An orderly Java consumer gives a message up only by sending a copy, with all its properties, to the retry topic.
+func TestConsumerNeedsNoRightToLightQueuesForItsRetries(t *testing.T) {
+	b := StartBroker(t, ACLConf+"enableLmq=true\nenableMultiDispatch=true\nmessageDelayLevel=1s\n")
+	u := b.AddUser("u", "Topic:T Sub", "Group:g Sub")
+	for times, to := range []string{codec.RetryTopic("g"), codec.DLQTopic("g")} {
+		Permitted(t, u.Do(SendWith(codec.RetryTopic("g"), []byte("m"), func(h *codec.SendMessageHeader) {
+			h.ReconsumeTimes, h.MaxReconsumeTimes, h.HasMax = int32(times+1), 1, true
+			h.Properties = codec.Field{Value: []byte("DELAY\x011\x02RETRY_TOPIC\x01T\x02INNER_MULTI_DISPATCH\x01%LMQ%q")}
+		})))
+		b.RequireQueue(to, 0, "m")
+	}
+	require.Zero(t, b.Store().MaxOffset("%LMQ%q", 0))
+}

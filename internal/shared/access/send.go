@@ -13,8 +13,8 @@ var propertyBuffers = sync.Pool{New: func() any { return new([]byte) }}
 // Send checks the topic and the light queues of a message or a batch. The broker overwrites the other properties
 // that name a destination.
 func (c *Caller) Send(h *codec.SendMessageHeader, body []byte) error {
-	if err := c.Topic(Borrow(h.Topic), reqtable.Pub); err != nil {
-		return err
+	if err := c.Topic(Borrow(h.Topic), reqtable.Pub); err != nil || codec.IsRetryTopic(Borrow(h.Topic)) {
+		return err // a retry still names the light queues of its original, but is not added to them
 	}
 	props := h.Properties.Value
 	if h.Properties.Escaped {
