@@ -35,6 +35,9 @@ func (s *Server) enter(r *rpc.Request, row *reqtable.Row) bool {
 		err = s.o.Admit.Stay(row.Code)
 	}
 	if errors.Is(err, admit.ErrSlave) {
+		if needsPassing(r.Cmd) {
+			return true
+		}
 		r.ReplyError(s.slaveRefusal(r.Cmd))
 	} else if err != nil {
 		result(err).send(r)

@@ -3,6 +3,7 @@ package remoting
 import (
 	"strconv"
 
+	"skylark/broker/internal/admit"
 	"skylark/broker/internal/clients"
 	"skylark/broker/internal/consume"
 	"skylark/broker/internal/durable"
@@ -11,6 +12,7 @@ import (
 	"skylark/broker/statictopic"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/protocol"
 	"skylark/internal/shared/reqtable"
 	"skylark/internal/shared/tablesync"
 	"skylark/reactor/rpc"
@@ -34,6 +36,34 @@ func (p *consumerProcessor) sendBack(r *rpc.Request, h *codec.ConsumerSendMsgBac
 		return result(err)
 	}
 	return whenConfirmed(r, p.durable, end, response{})
+}
+
+func fromApacheGo(cmd *codec.Command) bool {
+	return cmd.Language == codec.LanguageGo && cmd.Version < codec.Version500
+}
+
+// needsPassing reports whether a slave must take a request to its master. Apache's Go client returns the messages of
+// orderly consumers to the broker that stored them, whatever its role is now, and never sends a copy itself.
+func needsPassing(cmd *codec.Command) bool {
+	return cmd.Code == codec.ReqConsumerSendMsgBack && fromApacheGo(cmd)
+}
+
+// sendBacks serves a send-back, or passes it on.
+func (p *consumerProcessor) sendBacks(o *Options) reqtable.Handler {
+	return withHeader(func(r *rpc.Request, h *codec.ConsumerSendMsgBackRequestHeader) response {
+		if !needsPassing(r.Cmd) || !o.Self.IsSlave() {
+			return p.sendBack(r, h)
+		}
+		cmd := *r.Cmd
+		cmd.Language = codec.LanguageJava // package rpc keeps refusals from the Go client
+		switch answer, err := o.Cluster.PassToMaster(&cmd, r.Conn().RemoteAddr().Addr()); {
+		case answer != nil:
+			return failure(answer.Code, answer.Remark).with(protocol.CauseField, answer.Get(protocol.CauseField))
+		case err != nil:
+			return result(err)
+		}
+		return result(admit.ErrSlave)
+	})
 }
 
 func peerOf(r *rpc.Request) clients.Peer {
@@ -60,8 +90,7 @@ func (p *consumerProcessor) commits(o *Options) reqtable.Handler {
 }
 
 func (p *consumerProcessor) commit(r *rpc.Request, h *codec.UpdateConsumerOffsetRequestHeader) response {
-	// Apache's Go client does not mark its one-way requests.
-	oneway := sentOneway(r) || r.Cmd.Language == codec.LanguageGo && r.Cmd.Version < codec.Version500
+	oneway := sentOneway(r) || fromApacheGo(r.Cmd) // it does not mark its one-way requests
 	c, awaited, mayWait := peerOf(r), !sentOneway(r), !r.OnLoop()
 	c.Slave = r.Cmd.Get(tablesync.ExtFromSlave) != ""
 	if resp, ok := p.static.serve(r, &h.TopicHeader, h.Topic, h.QueueID, func(q *statictopic.Queue) response {

@@ -55,7 +55,7 @@ func addConsumeRows(t *reqtable.Table, p *pools, o *Options) {
 	}
 
 	consumer := &consumerProcessor{o.Consume, o.Durable, staticQueues{o.StaticQueues}}
-	addShared(t, codec.ReqConsumerSendMsgBack, p.send, withHeader(consumer.sendBack))
+	addShared(t, codec.ReqConsumerSendMsgBack, p.send, consumer.sendBacks(o))
 	// Clients do not wait for a commit. In a pool, their next one or the query of the queue's next owner could overtake it.
 	addShared(t, codec.ReqUpdateConsumerOffset, p.consumerManage, consumer.commits(o)).OnLoop = true
 	addShared(t, codec.ReqQueryConsumerOffset, p.consumerManage, withHeader(consumer.offset))

@@ -86,3 +86,27 @@ func TestUsersWrittenToASlaveSpreadAfterPromotion(t *testing.T) {
 	promoted.Conf = ACLConf
 	StartSlaveOf(t, Start(t, promoted), ACLConf).AwaitUser("u", true)
 }
+
+// An orderly consumer of Apache's Go client gives a message up at the broker that stored it, and has no other way.
+func TestFormerMasterPassesOnTheGoClientsSendBack(t *testing.T) {
+	g, conf := StartGuided(t), ACLConf+"handoverForwardMillis=0\n"
+	a, b := g.Broker(conf), g.Broker(conf)
+	a.CreateTopic("T", 1, 6)
+	u := a.AddUser("u", "Topic:T Sub", "Group:g Sub")
+	secret, failed := LogOffset(t, a.MustSend("Secret", 0, "", "s")), LogOffset(t, a.MustSend("T", 0, "", "m"))
+	g.InSync(a, 2)
+	a.MustCall(codec.ReqHandover, &codec.HandoverRequestHeader{To: -1, WaitMillis: 10_000}, nil)
+	a.Eventually(func() bool { return !b.Self.IsSlave() && a.Cluster.Linked() && !a.Cluster.Gate().On() })
+
+	giveUp := func(at codec.PhyOffset, version int) *codec.Command {
+		req := Request(codec.ReqConsumerSendMsgBack,
+			&codec.ConsumerSendMsgBackRequestHeader{Offset: at, Group: "g", DelayLevel: -1}, nil)
+		req.Language, req.Version = codec.LanguageGo, version
+		return Await(t, u.Begin(req))
+	}
+	const apache, readsRefusals = 317, 318
+	Forbidden(t, giveUp(secret, readsRefusals))
+	Permitted(t, giveUp(failed, readsRefusals))
+	Permitted(t, giveUp(failed, apache))
+	b.RequireQueue(codec.DLQTopic("g"), 0, "m", "m")
+}
