@@ -2,6 +2,7 @@ package proxy_test
 
 import (
 	"fmt"
+	"math"
 	"os"
 	"path/filepath"
 	"strings"
@@ -13,6 +14,8 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/protocol"
+	"skylark/internal/shared/insight"
 	"skylark/internal/testkit/grpcclient"
 	"skylark/proxy"
 )
@@ -233,6 +236,42 @@ func TestRightToALightQueueCoversItsSendBack(t *testing.T) {
 			require.Equal(t, permitted, err == nil, "%s: %v", queue, err)
 		}
 	}
+}
+
+// After a refusal, a Java consumer would send a copy of the removed message, and a Go consumer would hold on to it.
+func TestSendBackOfARemovedMessageSucceeds(t *testing.T) {
+	t.Parallel()
+	s := newSystem(t, enforcing)
+	s.addAlice()
+	_, err := s.direct("a").ask(codec.ReqAuthUpdateACL, struct{}{}, &body.ACLInfo{Subject: "User:" + alice.AccessKey,
+		Policies: []*body.ACLPolicy{{Entries: []*body.ACLEntry{
+			{Resource: "Topic:T", Actions: []string{"Sub", "Get"}, Decision: "Allow"}}}}})
+	require.NoError(t, err)
+	addrs := map[string]string{"broker": s.addr("a"), "proxy": s.addProxy(enforcing).RemotingAddr()}
+	for code, header := range map[int]any{
+		codec.ReqPurgeTopic:          &insight.PurgeHeader{Topic: "T", Before: math.MaxInt64},
+		codec.ReqDeleteTopicInBroker: &codec.TopicRequestHeader{Topic: "T"},
+	} {
+		sent, err := s.direct("a").send("a", "T", "")
+		require.NoError(t, err)
+		_, at, err := codec.ParseOffsetMsgID(sent.MsgIDs[0])
+		require.NoError(t, err)
+		_, err = s.direct("a").ask(code, header, nil)
+		require.NoError(t, err)
+		s.addTopic("a", "T", "MIXED")
+		for via, addr := range addrs {
+			_, err = s.dial(addr, client.Options{Credentials: alice}).ask(codec.ReqConsumerSendMsgBack,
+				&codec.ConsumerSendMsgBackRequestHeader{Offset: at, Group: "G", DelayLevel: -1}, nil)
+			require.NoError(t, err, "%s, at the %s", codec.RequestCodeName(code), via)
+		}
+		view := protocol.NewRequest(codec.ReqViewMessageByID, &codec.ViewMessageRequestHeader{Offset: at})
+		view.SetBool(protocol.HiddenTooField, true)
+		_, err = s.dial(s.addr("a"), client.Options{Credentials: alice}).Do(t.Context(), s.addr("a"), view)
+		require.Error(t, err, "only super users see it")
+	}
+	end, err := s.direct("a").ask(codec.ReqGetMaxOffset, &codec.GetMaxOffsetRequestHeader{Topic: codec.DLQTopic("G")}, nil)
+	require.NoError(t, err)
+	require.Equal(t, "0", end.Get("offset"))
 }
 
 func TestSendBackOfAPopRetryNeedsTheRightToItsTopic(t *testing.T) {

@@ -26,6 +26,9 @@ const (
 	LacksRange Cause = "lacksRange"
 )
 
+// HiddenTooField in a super user's VIEW_MESSAGE_BY_ID asks for the record even if it is purged or past its retention.
+const HiddenTooField = "skylarkHiddenToo"
+
 // SendBackRemark is RocketMQ's remark for a send-back whose message it does not find.
 const SendBackRemark = "look message by offset failed, %d"
 

@@ -36,6 +36,8 @@ type Options struct {
 	Retries *retries.Filters
 	// Record reads the record of a queue at a log offset. It may wait for the disk.
 	Record func(at codec.PhyOffset) (codec.Record, bool)
+	// DeletedBefore is that of the store.
+	DeletedBefore func(topic string) codec.PhyOffset
 	// ActsAsMaster reports that this slave serves POP in place of its master.
 	ActsAsMaster func() bool
 	// Standby returns an error if controllers decide the role and this broker does not have the master's state.
@@ -134,7 +136,13 @@ func (l *Layer) Authorize(c *access.Caller, code int, args any, mayWait bool) er
 	}
 	switch a := args.(type) {
 	case *codec.ConsumerSendMsgBackRequestHeader:
-		return l.AuthorizeRecord(c, a.Offset, a.Group, reqtable.Sub)
+		rec, ok := l.o.Record(a.Offset)
+		// No queue vouches for the record of a deleted topic, but its send-back stores nothing.
+		ok = ok || rec.PhyOffset < l.o.DeletedBefore(string(rec.Topic))
+		if ok && l.mayUse(c, &rec, a.Group, reqtable.Sub) {
+			return nil
+		}
+		return c.DenyRecord(a.Offset, "message")
 	case *codec.EndTransactionHeader:
 		return l.authorizeEnd(c, a.CommitLogOffset, a.TranStateTableOffset)
 	case *codec.EndTransactionRequestHeader:

@@ -18,15 +18,17 @@ func (l *Layer) AuthorizeMessageID(c *access.Caller, id, group string, action re
 // AuthorizeRecord checks the topic of the record at a log offset. group, if not empty, is the group that gets the message.
 // The refusal does not reveal what is at the offset. It may wait for the disk.
 func (l *Layer) AuthorizeRecord(c *access.Caller, at codec.PhyOffset, group string, action reqtable.Action) error {
-	rec, ok := l.o.Record(at)
-	ownRetry := func() bool {
-		filter := l.o.Retries.Extend(string(rec.Topic), group, nil)
-		return filter != nil && filter.MatchRecord(&rec)
-	}
-	if ok && c.MayUse(&rec, group, action, ownRetry) {
+	if rec, ok := l.o.Record(at); ok && l.mayUse(c, &rec, group, action) {
 		return nil
 	}
 	return c.DenyRecord(at, "message")
+}
+
+func (l *Layer) mayUse(c *access.Caller, rec *codec.Record, group string, action reqtable.Action) bool {
+	return c.MayUse(rec, group, action, func() bool {
+		filter := l.o.Retries.Extend(string(rec.Topic), group, nil)
+		return filter != nil && filter.MatchRecord(rec)
+	})
 }
 
 // authorizeEnd checks the topic of the half message that a request commits or rolls back.

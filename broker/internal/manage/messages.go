@@ -56,11 +56,11 @@ func (svc *Service) QueryMessages(h *codec.QueryMessageRequestHeader, uniqueKey 
 	return records, indexedMillis, indexedOffset, err
 }
 
-// Message returns the record at a log offset, unless it is a state record or hidden.
-func (svc *Service) Message(at store.PhyOffset) ([]byte, error) {
+// Message returns the record at a log offset, unless it is a state record, or hidden and hiddenToo is not set.
+func (svc *Service) Message(at store.PhyOffset, hiddenToo bool) ([]byte, error) {
 	raw, _, err := svc.o.Store.AwaitRecord(at)
 	rec, bad := codec.ParseRecord(raw, false)
-	if bad == nil && (codec.IsReplicationTopic(string(rec.Topic)) || svc.o.Store.Hidden(&rec)) {
+	if bad == nil && (codec.IsReplicationTopic(string(rec.Topic)) || !hiddenToo && svc.o.Store.Hidden(&rec)) {
 		return nil, store.ErrNotFound
 	}
 	return raw, err

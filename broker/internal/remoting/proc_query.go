@@ -13,6 +13,7 @@ import (
 	"skylark/broker/internal/refusal"
 	"skylark/broker/statictopic"
 	"skylark/codec"
+	"skylark/internal/protocol"
 	"skylark/reactor/rpc"
 )
 
@@ -23,6 +24,7 @@ type queryProcessor struct {
 	manage  *manage.Service
 	consume *consume.Service
 	static  staticQueues
+	guard   guard
 }
 
 func (p *queryProcessor) byKey(r *rpc.Request, h *codec.QueryMessageRequestHeader) response {
@@ -59,7 +61,7 @@ func newestThatFit(records [][]byte) [][]byte {
 }
 
 func (p *queryProcessor) byOffset(r *rpc.Request, h *codec.ViewMessageRequestHeader) response {
-	record, err := p.manage.Message(h.Offset)
+	record, err := p.manage.Message(h.Offset, r.Cmd.Get(protocol.HiddenTooField) != "" && p.guard.caller(r).Unrestricted())
 	if err != nil {
 		return failuref(codec.RespSystemError, "can not find message by the offset, %d", h.Offset)
 	}

@@ -80,7 +80,7 @@ func (p *relayProcessor) messageOf(r *rpc.Request, id string) (rec []byte, view 
 		if err != nil {
 			return nil, view, wording.Errorf("the header field \"msgId\" is no offset message id: %w", err)
 		}
-		if rec, err = p.manage.Message(at); err != nil {
+		if rec, err = p.manage.Message(at, false); err != nil {
 			return nil, view, wording.Errorf("message %s not found: %w", id, err)
 		}
 	case len(r.Cmd.Body) > 0:

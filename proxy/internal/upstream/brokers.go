@@ -210,7 +210,9 @@ func (c *Cluster) Record(ctx context.Context, broker string, at codec.PhyOffset)
 	if err != nil {
 		return nil, err
 	}
-	resp, err := conn.Call(ctx, protocol.NewRequest(codec.ReqViewMessageByID, &codec.ViewMessageRequestHeader{Offset: at}))
+	req := protocol.NewRequest(codec.ReqViewMessageByID, &codec.ViewMessageRequestHeader{Offset: at})
+	req.SetBool(protocol.HiddenTooField, true) // a consumer may still hold it
+	resp, err := conn.Call(ctx, req)
 	if err != nil {
 		return nil, Refusal(err)
 	}
