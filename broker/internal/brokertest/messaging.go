@@ -181,7 +181,8 @@ func (p *Peer) PullOn(queueID int, at codec.QueueOffset) (got []string, end code
 func (p *Peer) SendBack(groupName string, at codec.PhyOffset, level int32,
 	alter func(h *codec.ConsumerSendMsgBackRequestHeader)) *codec.Command {
 	p.T.Helper()
-	h := codec.ConsumerSendMsgBackRequestHeader{Offset: at, Group: groupName, DelayLevel: level, OriginTopic: "T"}
+	h := codec.ConsumerSendMsgBackRequestHeader{Offset: at, Group: groupName, DelayLevel: level,
+		OriginMsgID: "m", OriginTopic: "T"}
 	if alter != nil {
 		alter(&h)
 	}

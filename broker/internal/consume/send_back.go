@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
+	"strings"
 
 	"skylark/broker/group"
 	"skylark/broker/internal/msgprop"
@@ -61,9 +62,11 @@ func (svc *Service) findFailed(h *codec.ConsumerSendMsgBackRequestHeader) ([]cod
 			return nil, refusal.Newf(codec.RespMessageIllegal, "the batch at %d has no queue offset %d", h.Offset, *h.QueueOffset)
 		}
 	}
-	failed := []codec.Record{rec}
+	failed, mirrors := []codec.Record{rec}, svc.o.Refers != nil && svc.o.Refers()
 	if err == nil && h.OriginMsgID != "" {
-		if failed = innerbatch.Named(&rec, h.OriginMsgID); len(failed) == 0 {
+		if named := innerbatch.Named(&rec, h.OriginMsgID); len(named) > 0 {
+			failed = named
+		} else if mirrors || isGeneratedID(h.OriginMsgID) {
 			err = errors.New("the message there has another id")
 		}
 	}
@@ -72,7 +75,7 @@ func (svc *Service) findFailed(h *codec.ConsumerSendMsgBackRequestHeader) ([]cod
 		return nil, nil // after an error, the client would send a copy itself
 	case err == nil:
 		return failed, nil
-	case svc.o.Refers != nil && svc.o.Refers():
+	case mirrors:
 		err = errors.New("it is one of the mirror's source")
 	case errors.Is(err, store.ErrNotFound) && h.Offset < svc.o.Store.MinPhyOffset():
 		return nil, &refusal.Error{Code: codec.RespSystemError, Cause: protocol.Expired,
@@ -80,6 +83,12 @@ func (svc *Service) findFailed(h *codec.ConsumerSendMsgBackRequestHeader) ([]cod
 	}
 	return nil, &refusal.Error{Code: codec.RespSystemError, Cause: protocol.Unreadable,
 		Remark: fmt.Sprintf(protocol.SendBackRemark+" (%v)", h.Offset, err)}
+}
+
+// isGeneratedID reports whether an id has the form that clients and brokers give theirs. RocketMQ ignores the id of a
+// send-back, so programs also put other text there.
+func isGeneratedID(id string) bool {
+	return len(id) >= codec.MessageIDChars && strings.Trim(id, "0123456789ABCDEFabcdef") == ""
 }
 
 // copyFailed is SendBack for one message.

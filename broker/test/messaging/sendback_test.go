@@ -215,15 +215,17 @@ func TestSendBackRetriesNoOtherMessage(t *testing.T) {
 		back := func(id string) *codec.Command {
 			return b.SendBack("G", LogOffset(t, sent), -1, func(h *codec.ConsumerSendMsgBackRequestHeader) { h.OriginMsgID = id })
 		}
-		for _, cutOff := range []string{"old", OffsetMsgID(SinkAddr, LogOffset(t, sent))} {
+		for _, cutOff := range []string{"7F00000100002A9F000000000000002A", "0102030405060708090A0B0C0D0E0F1011",
+			OffsetMsgID(SinkAddr, LogOffset(t, sent))} {
 			answer := back(cutOff)
 			require.Equal(t, codec.RespSystemError, answer.Code, "only an error makes the client use its own copy")
 			require.Equal(t, protocol.Unreadable, protocol.CauseOf(answer))
 		}
 		Permitted(t, back("new"))
 		Permitted(t, back(sent.Get("msgId")))
+		Permitted(t, back("no id at all"))
 		synctest.Wait()
-		b.RequireQueue(codec.DLQTopic("G"), 0, "m", "m")
+		b.RequireQueue(codec.DLQTopic("G"), 0, "m", "m", "m")
 	})
 }
 

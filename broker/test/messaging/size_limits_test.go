@@ -70,7 +70,7 @@ func TestSizeLimits(t *testing.T) {
 	largestOffset := LogOffset(t, largest)
 	b.Beat("c1", Consumer(t, "G", 1, "T *"))
 	answer := b.Call(codec.ReqConsumerSendMsgBack, &codec.ConsumerSendMsgBackRequestHeader{Offset: largestOffset,
-		Group: "G", DelayLevel: 1, OriginTopic: "T"}, nil)
+		Group: "G", DelayLevel: 1, OriginMsgID: "m", OriginTopic: "T"}, nil)
 	require.Equal(t, codec.RespSuccess, answer.Code, answer.Remark)
 	retry := codec.RetryTopic("G")
 	b.WaitQueue(retry, 0, 1)
@@ -170,7 +170,7 @@ func longGroupNames(t *testing.T) {
 		pulled := b.Do(PullRequest(name, "T", 0, 0, 0))
 		back := func(times int32) *codec.Command {
 			return b.Call(codec.ReqConsumerSendMsgBack, &codec.ConsumerSendMsgBackRequestHeader{
-				Offset: LogOffset(t, sent), Group: name, DelayLevel: 1, OriginTopic: "T",
+				Offset: LogOffset(t, sent), Group: name, DelayLevel: 1, OriginMsgID: "m", OriginTopic: "T",
 				MaxReconsumeTimes: &times}, nil)
 		}
 		if created.Code != codec.RespSuccess {
