@@ -141,7 +141,7 @@ func (b *Broker) buildMirrors() (err error) {
 	b.mirrors, err = mirror.New(mirror.Options{
 		Config: b.o.Config, FS: b.o.FS, Clock: b.o.Clock, Log: b.o.Log.With("part", "mirror"), Dialer: b.o.Dialer, Self: b.self,
 		Store: b.store, Topics: b.topics, Groups: b.groups, Offsets: b.offsets, Delivery: b.delivery, Access: b.access,
-		Registrar: b.registrar, WakePolls: b.wakePolls,
+		Registrar: b.registrar, WakePolls: b.wakePolls, Pop: func() *pop.Service { return b.receive.Engine() },
 		Gate: forward.Options{Serve: b.server.Serve, Begun: b.inFlight.Add, Done: b.inFlight.Done,
 			Client: client.New(links), PopLinks: &links,
 			Rewrite: func(cmd *codec.Command, from reactor.Conn) *codec.Command { return b.cluster.Forwarded(cmd, from) }},

@@ -148,7 +148,7 @@ func (r *runner) applyLiteOffsets(s *survey, stuck func(groupQueue) bool) error 
 			continue
 		}
 		if own, _ := o.Offsets.Query(group, queue, 0); at > own || s.safe[key][0] < seen[key] {
-			if err := o.Offsets.Commit(o.Self.StoreHost(), group, queue, 0, at); err != nil {
+			if err := r.setOffset(groupQueue{queueKey{queue, 0}, group}, at); err != nil {
 				return err
 			}
 		}

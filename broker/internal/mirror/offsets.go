@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"skylark/broker/pop"
 	"skylark/codec"
 	"skylark/internal/nested"
 	"skylark/internal/recmark"
@@ -49,7 +50,27 @@ func (r *runner) eachOffset(table offsetTable, visit func(k groupQueue, t topicS
 
 func (r *runner) commit(k groupQueue, at codec.QueueOffset) error {
 	r.written[k] = at
-	return r.svc.o.Offsets.Commit(r.svc.o.Self.StoreHost(), k.group, k.topic, k.id, at)
+	return r.setOffset(k, at)
+}
+
+// setOffset also ends what is left of the time when a group consumed here: the mark of a reset that no consumer has taken,
+// and the position that its pops keep. -1 removes the offset.
+func (r *runner) setOffset(k groupQueue, at codec.QueueOffset) (err error) {
+	o := &r.svc.o
+	before, _ := o.Offsets.Query(k.group, k.topic, k.id)
+	if !slices.Contains(r.record().topics[k.topic].Local, k.group) {
+		o.Offsets.TakeReset(k.topic, k.group, k.id)
+	}
+	if at < 0 {
+		o.Offsets.Clear(k.group, k.topic, k.id)
+	} else {
+		err = o.Offsets.Commit(o.Self.StoreHost(), k.group, k.topic, k.id, at)
+	}
+	if err == nil && at < before {
+		o.Pop().Committed(pop.GroupQueue{Topic: k.topic, Group: k.group, QueueID: k.id}, before, at)
+		o.Pop().Moved(k.topic, k.group, k.id, at)
+	}
+	return err
 }
 
 // seedOffsets puts new groups at the beginning, until their offsets may follow. Without any, a consumer would start at the

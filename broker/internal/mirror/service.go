@@ -46,6 +46,7 @@ type Options struct {
 	Groups    *group.Manager
 	Offsets   *offset.Manager
 	Modes     *pop.ModeManager
+	Pop       func() *pop.Service
 	Delivery  *delivery.Service
 	Access    *access.Service
 	Registrar *registry.Registrar

@@ -1,0 +1,69 @@
+package mirror_test
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	. "skylark/broker/internal/brokertest"
+	"skylark/codec"
+	"skylark/internal/shared/insight"
+)
+
+var promotion = insight.MirrorChange{Action: insight.PromoteMirror}
+
+func resetTo(s *Site, at codec.QueueOffset) {
+	s.T.Helper()
+	Permitted(s.T, s.ResetOffset(func(h *codec.ResetOffsetRequestHeader) { h.Group, h.QueueID, h.Offset = "g", 0, &at }))
+}
+
+func TestPopsFollowAResetOnTheWayBack(t *testing.T) {
+	ordered := func(s *Site) []Popped { return s.PopOrdered("", 9) }
+	for scope, pop := range map[string]func(*Site) []Popped{
+		"": func(s *Site) []Popped { return s.PopN("T", 9, time.Hour) }, "queue": ordered, "key": ordered} {
+		for _, restarts := range []bool{false, true} {
+			t.Run(fmt.Sprint(scope, ",", restarts), func(t *testing.T) {
+				TwoSites(t, "", func(t *testing.T, old, standby *Site) {
+					if scope != "" {
+						old.SetOrderScope(scope)
+					}
+					old.SendKeyed("a:0", "b:1", "c:2", "d:3", "e:4")
+					for _, m := range pop(old) {
+						if m.Body != "3" {
+							old.MustAck(m)
+						}
+					}
+					standby.Mirror(old.Creation())
+					standby.Mirror(promotion)
+					standby.Tell(insight.DeleteMirror)
+					resetTo(standby, 1)
+					old.Mirror(standby.Creation())
+					if restarts {
+						old.Instance = old.Kill()
+					}
+					old.Mirror(promotion)
+					require.Equal(t, []string{"1", "2", "3", "4"}, PopTexts(pop(old)))
+				})
+			})
+		}
+	}
+}
+
+// The consumers had stopped before the old site's reset, so none has taken its mark.
+func TestUnusedResetCountsNoMoreOnTheWayBack(t *testing.T) {
+	for _, earlier := range []codec.QueueOffset{0, 4} {
+		TwoSites(t, "", func(t *testing.T, old, standby *Site) {
+			old.SendN("T", 0, 5)
+			resetTo(old, earlier)
+			standby.Mirror(old.Creation())
+			standby.Mirror(promotion)
+			standby.Tell(insight.DeleteMirror)
+			standby.Commit("g", "T", 0, 2)
+			old.Mirror(standby.Creation())
+			old.Mirror(promotion)
+			require.Equal(t, []string{"m2", "m3", "m4"}, PopTexts(old.PopN("T", 9, time.Hour)))
+		})
+	}
+}
