@@ -121,19 +121,25 @@ func (svc *Service) offsetsIn(topic string, t topicState) map[string]map[int32]c
 	return all
 }
 
-// inheritOffsets takes the offsets in read-only topics for the mirror's, so that a consumer's next commit shows.
+// inheritOffsets takes the offsets here for the mirror's, so that a consumer's next commit shows. In a promoted topic, so
+// does an earlier reset to before the source's offset at the promotion.
 func (r *runner) inheritOffsets() {
 	rec := r.record()
 	for key, queues := range r.svc.o.Offsets.Wrapper().OffsetTable {
-		if name, group, _ := strings.Cut(key, codec.TopicGroupSeparator); rec.topics[name].exact() {
-			for id, at := range queues {
-				k := groupQueue{queueKey{name, id}, group}
-				r.written[k] = at
-				if theirs, ok := rec.topics[name].Offsets[group][id]; ok {
-					r.theirs[k] = theirs
-				} else if rec.Covered == nil { // an earlier release stored none
-					r.theirs[k] = at
-				}
+		name, group, _ := strings.Cut(key, codec.TopicGroupSeparator)
+		t, known := rec.topics[name]
+		if !known || !t.ordinary() || !t.copies() {
+			continue
+		}
+		for id, at := range queues {
+			k := groupQueue{queueKey{name, id}, group}
+			r.written[k] = at
+			if theirs, ok := t.Offsets[group][id]; !t.exact() {
+				r.written[k] = max(at, theirs)
+			} else if ok {
+				r.theirs[k] = theirs
+			} else if rec.Covered == nil { // an earlier release stored none
+				r.theirs[k] = at
 			}
 		}
 	}

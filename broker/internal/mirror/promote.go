@@ -112,8 +112,8 @@ func (r *runner) open() error {
 	}
 	steps = append(steps, func() error { return o.Topics.Update(configs...) }, func() error {
 		return r.editTopics(names, func(name string, t *topicState) {
-			if t.State, t.Offsets = insight.Promoted, nil; forced[name] {
-				t.State = insight.Detached
+			if t.State = insight.Promoted; forced[name] {
+				t.State, t.Offsets = insight.Detached, nil
 			}
 		})
 	}, o.Commit)

@@ -51,6 +51,37 @@ func TestPopsFollowAResetOnTheWayBack(t *testing.T) {
 	}
 }
 
+func TestMirrorUndoesNoResetAfterThePromotion(t *testing.T) {
+	for name, interrupt := range map[string]func(source, target *Site) (end func()){
+		"pause": func(_, target *Site) func() {
+			target.Tell(insight.PauseMirror)
+			return func() { target.Tell(insight.ResumeMirror) }
+		},
+		"kill": func(_, target *Site) func() {
+			return func() { target.Instance = target.Kill() }
+		},
+		"restarts": func(source, target *Site) func() {
+			source.Stop()
+			target.Instance = target.Restart()
+			return func() { source.Instance = Start(source.T, source.Setup) }
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			TwoSites(t, "", func(t *testing.T, source, target *Site) {
+				source.SendN("T", 0, 5)
+				source.Commit("g", "T", 0, 5)
+				target.Mirror(source.Creation())
+				target.Mirror(promotion)
+				end := interrupt(source, target)
+				resetTo(target, 1)
+				end()
+				Elapse(SettleTime)
+				require.Equal(t, 1, target.OffsetOf("T"))
+			})
+		})
+	}
+}
+
 // The consumers had stopped before the old site's reset, so none has taken its mark.
 func TestUnusedResetCountsNoMoreOnTheWayBack(t *testing.T) {
 	for _, earlier := range []codec.QueueOffset{0, 4} {
