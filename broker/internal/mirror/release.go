@@ -31,8 +31,8 @@ func (w *waitingSet) dropDelivered() error {
 		}
 		err := w.svc.walkBack(w.ctx, k, from, st.MaxOffset(k.topic, k.id), func(rec *codec.Record) bool {
 			if id := identify(rec); rec.StoreTimestamp >= since {
-				delete(w.at, waitingKey{k, id})
-				delete(w.at, waitingKey{k, id + 2*identity(waiting.Number(rec, codec.PropTimerOutMs))})
+				w.noteDelivery(waitingKey{k, id}, rec)
+				w.noteDelivery(waitingKey{k, id + 2*identity(waiting.Number(rec, codec.PropTimerOutMs))}, rec)
 			}
 			return rec.StoreTimestamp < since
 		})
@@ -41,6 +41,18 @@ func (w *waitingSet) dropDelivered() error {
 		}
 	}
 	return nil
+}
+
+// noteDelivery takes a message out, unless it is a retry that began to wait after that delivery. A message that is
+// consumed again, as after a reset, has the same retries again.
+func (w *waitingSet) noteDelivery(key waitingKey, delivered *codec.Record) {
+	if at, waits := w.at[key]; waits && codec.IsRetryTopic(key.to.topic) {
+		raw, _ := w.svc.o.Store.ReadRecord(at, nil) // one that cannot be read cannot be released either
+		if held, err := codec.ParseRecord(raw, false); err == nil && held.StoreTimestamp > delivered.StoreTimestamp {
+			return
+		}
+	}
+	delete(w.at, key)
 }
 
 // dropReleased takes out the messages that an interrupted attempt has released.

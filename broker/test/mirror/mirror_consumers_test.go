@@ -82,6 +82,25 @@ func TestMirrorUndoesNoResetAfterThePromotion(t *testing.T) {
 	}
 }
 
+// After a reset a message fails as it did before, and so its retry looks like the earlier one.
+func TestForcedPromotionTakesOverTheRetryOfAReplayedMessage(t *testing.T) {
+	TwoSites(t, "", func(t *testing.T, source, target *Site) {
+		failed := LogOffset(t, source.MustSend("T", 0, Uniq("u"), "fails"))
+		source.Commit("g", "T", 0, 1)
+		target.Mirror(source.Creation())
+		Permitted(t, source.SendBack("g", failed, 3, nil))
+		Elapse(11 * time.Second)
+		source.Commit("g", codec.RetryTopic("g"), 0, 1)
+		Permitted(t, source.SendBack("g", failed, 3, nil))
+		Elapse(5 * time.Second)
+		source.Stop()
+		target.Tell(insight.ForceMirror)
+		Elapse(time.Minute)
+		require.Equal(t, 1, target.OffsetOf(codec.RetryTopic("g")))
+		require.Len(t, target.All(codec.RetryTopic("g"), 0), 2)
+	})
+}
+
 // The consumers had stopped before the old site's reset, so none has taken its mark.
 func TestUnusedResetCountsNoMoreOnTheWayBack(t *testing.T) {
 	for _, earlier := range []codec.QueueOffset{0, 4} {
