@@ -147,6 +147,7 @@ func (b *Broker) buildMirrors() (err error) {
 			Rewrite: func(cmd *codec.Command, from reactor.Conn) *codec.Command { return b.cluster.Forwarded(cmd, from) }},
 		Modes: b.modes, Horizons: b.horizons, Commit: func() error { return b.cluster.Commit() },
 		DrainSends:  func() { b.produce.Drain() },
+		KeepLite:    b.lite.Keep,
 		Retirement:  func() (bool, map[int32][]insight.OffsetRange) { return b.retire.Outcome() },
 		Forked:      func(ends map[string]map[int32]codec.QueueOffset) { b.consume.NoteForks(ends) },
 		Moved:       func(ends map[string]map[int32]codec.QueueOffset, renamed bool) { b.consume.NoteMoves(ends, renamed) },

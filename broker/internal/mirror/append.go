@@ -12,6 +12,9 @@ import (
 
 // append stores the worker's messages, which lead from one position to end, and returns how far it came.
 func (w *worker) append(l *link, from, end position) (position, error) {
+	if l.lite {
+		defer w.svc.o.KeepLite()()
+	}
 	reached, err := w.appendMessages(l, from, end)
 	if l.ordinary && w.hasHole(from.next, end.next) {
 		err = errors.Join(err, w.noteSkipped(l, from.next, reached.next))

@@ -114,8 +114,9 @@ func (r *runner) applyLiteOffsets(s *survey, stuck func(groupQueue) bool) error 
 			continue
 		}
 		last, known := r.liteOffsets[key]
-		if !known { // so that a lower offset counts as a reset
-			last = math.MaxInt64
+		// A lite topic that has expired only here has lost its offsets, which must keep its new messages from expiring.
+		if _, kept := o.Offsets.Query(group, queue, 0); !known || !kept && o.Store.MaxOffset(queue, 0) > 0 {
+			last = math.MaxInt64 // so that a lower offset counts as a reset
 		}
 		if seen[key] = last; last != queues[0] {
 			moved = append(moved, key)
@@ -132,29 +133,41 @@ func (r *runner) applyLiteOffsets(s *survey, stuck func(groupQueue) bool) error 
 	}
 	for i, key := range moved {
 		queue, group := splitLiteKey(key)
-		at, found := codec.QueueOffset(0), last[i] == nil
-		if m := last[i]; m != nil && !stuck(groupQueue{queueKey{string(m.Topic), m.QueueID}, group}) {
-			k := queueKey{string(m.Topic), m.QueueID}
-			found = m.QueueOffset < r.svc.firstStored(k)
-			if err := r.svc.walk(r.ctx, k, stored, m.QueueOffset, m.QueueOffset+1, func(own *codec.Record) error {
-				at, found = own.OffsetIn(queue)+1, identify(own) == identify(m)
-				return nil
-			}); err != nil {
-				return err
-			}
+		m, found, err := last[i], false, error(nil)
+		if m == nil || !stuck(groupQueue{queueKey{string(m.Topic), m.QueueID}, group}) {
+			found, err = r.placeLite(groupQueue{queueKey{queue, 0}, group}, m, s.safe[key][0] < seen[key])
 		}
-		if parent, _, _ := codec.SplitLiteQueue(queue); !found {
+		if parent, _, _ := codec.SplitLiteQueue(queue); err != nil {
+			return err
+		} else if found {
+			seen[key] = s.safe[key][0]
+		} else {
 			r.heldBack[parent] = true
-			continue
 		}
-		if own, _ := o.Offsets.Query(group, queue, 0); at > own || s.safe[key][0] < seen[key] {
-			if err := r.setOffset(groupQueue{queueKey{queue, 0}, group}, at); err != nil {
-				return err
-			}
-		}
-		seen[key] = s.safe[key][0]
 	}
 	return nil
+}
+
+// placeLite moves a group behind the copy of the source's message m, or with nil to the beginning. Only a reset moves it
+// back. found is false if that copy is missing.
+func (r *runner) placeLite(to groupQueue, m *codec.Record, reset bool) (found bool, err error) {
+	o, at := &r.svc.o, codec.QueueOffset(0)
+	defer o.KeepLite()()
+	if found = m == nil; !found {
+		k := queueKey{string(m.Topic), m.QueueID}
+		found = m.QueueOffset < r.svc.firstStored(k)
+		err = r.svc.walk(r.ctx, k, stored, m.QueueOffset, m.QueueOffset+1, func(own *codec.Record) error {
+			if found = identify(own) == identify(m); own.PhyOffset >= o.Store.DeletedBefore(to.topic) {
+				at = own.OffsetIn(to.topic) + 1 // else the lite topic has expired since, and counts from 0 again
+			}
+			return nil
+		})
+	}
+	own, _ := o.Offsets.Query(to.group, to.topic, 0)
+	if err != nil || !found || at <= own && !reset || o.Store.MaxOffset(to.topic, 0) <= 0 {
+		return found, err
+	}
+	return true, r.setOffset(to, at)
 }
 
 // splitLiteKey splits a key of an offsetTable. The name of a light queue may hold the separator.

@@ -57,6 +57,8 @@ type Options struct {
 	Retirement func() (closed bool, passed map[int32][]insight.OffsetRange)
 	// DrainSends returns when the sends that were admitted are in the log.
 	DrainSends func()
+	// KeepLite is lite.Service.Keep.
+	KeepLite func() (release func())
 	// Forked hears where the queues ended when they were forced open for the clients of the source.
 	Forked func(ends map[string]map[int32]codec.QueueOffset)
 	// Moved hears the same before any promotion ends, and whether the source has another broker name.

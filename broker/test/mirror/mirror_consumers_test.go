@@ -2,7 +2,9 @@ package mirror_test
 
 import (
 	"fmt"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -10,9 +12,16 @@ import (
 	. "skylark/broker/internal/brokertest"
 	"skylark/codec"
 	"skylark/internal/shared/insight"
+	"skylark/internal/testkit/errorfs"
 )
 
+const liteConf = "enableLmq=true\nenableMultiDispatch=true\n"
+
 var promotion = insight.MirrorChange{Action: insight.PromoteMirror}
+
+func sendLite(s *Site, text string) *codec.Command {
+	return s.MustSend("Lite", 0, codec.PropLiteTopic+"\x01a\x02", text)
+}
 
 func resetTo(s *Site, at codec.QueueOffset) {
 	s.T.Helper()
@@ -77,6 +86,64 @@ func TestMirrorUndoesNoResetAfterThePromotion(t *testing.T) {
 				end()
 				Elapse(SettleTime)
 				require.Equal(t, 1, target.OffsetOf("T"))
+			})
+		})
+	}
+}
+
+// mirrorReadLiteTopic makes a lite topic that the group has finished, and that expires after a minute only at the target.
+func mirrorReadLiteTopic(source, target *Site) (queue string) {
+	queue = codec.LiteQueue("Lite", "a")
+	source.LimitTopic("Lite", 1, "+message.type=LITE,+lite.topic.expiration=1")
+	sendLite(source, "read")
+	require.NoError(source.T, source.Offsets.Commit(SinkAddr, "g", queue, 0, 1))
+	target.Reconfigure("minLiteTTl=1000\nliteTtlCheckInterval=1000\n")
+	target.Mirror(source.Creation())
+	return queue
+}
+
+func TestExpiryTakesNoNewCopyFromALiteTopic(t *testing.T) {
+	TwoSites(t, liteConf, func(t *testing.T, source, target *Site) {
+		var armed atomic.Bool
+		expiring, sent := make(chan struct{}), make(chan struct{})
+		target.Setup.FS = errorfs.Wrap(target.Setup.FS, &errorfs.Rule{Ops: errorfs.OpSync, Path: "*/config/*ffset*",
+			Hook: func(errorfs.Op) error {
+				if armed.Load() && len(target.Offsets.GroupsOf(codec.LiteQueue("Lite", "a"))) == 0 && armed.Swap(false) {
+					close(expiring)
+					<-sent
+				}
+				return nil
+			}})
+		queue := mirrorReadLiteTopic(source, target)
+		armed.Store(true)
+		<-expiring
+		sendLite(source, "unread")
+		synctest.Wait()
+		close(sent)
+		Elapse(SettleTime)
+		require.Equal(t, 1, int(target.Store().MaxOffset(queue, 0)))
+		require.Equal(t, []string{"unread"}, Texts(target.All(queue, 0)))
+	})
+}
+
+// The sites look for idle lite topics at different times.
+func TestLiteTopicThatHasExpiredOnlyAtTheTarget(t *testing.T) {
+	for name, then := range map[string]func(target *Site){
+		"restart": func(target *Site) { target.Instance = target.Restart() },
+		"idle":    func(*Site) { Elapse(3 * time.Minute) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			TwoSites(t, liteConf, func(t *testing.T, source, target *Site) {
+				queue := mirrorReadLiteTopic(source, target)
+				Elapse(2 * time.Minute)
+				require.LessOrEqual(t, int(target.Store().MaxOffset(queue, 0)), 0)
+				require.Empty(t, target.Offsets.GroupsOf(queue))
+				sendLite(source, "unread")
+				Elapse(SettleTime)
+				then(target)
+				target.Mirror(promotion)
+				require.Equal(t, 1, int(target.Store().MaxOffset(queue, 0)))
+				require.Equal(t, 0, target.OffsetOf(queue))
 			})
 		})
 	}
