@@ -6,7 +6,6 @@ import (
 	"errors"
 	"maps"
 	"slices"
-	"strings"
 
 	"skylark/broker/topic"
 	"skylark/codec"
@@ -59,7 +58,7 @@ func (a *admission) wanted() map[string]insight.MirrorState {
 		}
 	}
 	for key := range a.offsets {
-		if name, group, _ := strings.Cut(key, codec.TopicGroupSeparator); all[name] == insight.Mirrored && isUserGroup(group) {
+		if name, group := subscriberOf(key); all[name] == insight.Mirrored && isUserGroup(group) {
 			for _, companion := range companions(name, group) {
 				all[companion] = insight.Following
 			}

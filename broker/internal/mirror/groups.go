@@ -41,10 +41,7 @@ func (r *runner) wantedGroups(s *survey) map[string]bool {
 		}
 	}
 	for key := range s.offsets {
-		topicName, name := splitLiteKey(key)
-		if parent, _, lite := codec.SplitLiteQueue(topicName); lite {
-			topicName = parent
-		}
+		topicName, name := subscriberOf(key)
 		if t, ok := rec.topics[topicName]; ok && t.ordinary() {
 			soFar, seen := follows[name]
 			follows[name] = t.exact() && (soFar || !seen)

@@ -175,3 +175,12 @@ func splitLiteKey(key string) (queue, group string) {
 	i := strings.LastIndex(key, codec.TopicGroupSeparator)
 	return key[:max(i, 0)], key[i+1:]
 }
+
+// subscriberOf is splitLiteKey with the parent in place of a lite topic.
+func subscriberOf(key string) (topic, group string) {
+	topic, group = splitLiteKey(key)
+	if parent, _, lite := codec.SplitLiteQueue(topic); lite {
+		return parent, group
+	}
+	return topic, group
+}

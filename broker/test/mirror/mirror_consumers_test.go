@@ -149,6 +149,17 @@ func TestLiteTopicThatHasExpiredOnlyAtTheTarget(t *testing.T) {
 	}
 }
 
+func TestMirrorOfSomeTopicsCopiesTheDeadLettersOfALiteGroup(t *testing.T) {
+	TwoSites(t, liteConf, func(t *testing.T, source, target *Site) {
+		source.LimitTopic("Lite", 1, "+message.type=LITE")
+		sent := sendLite(source, "dead")
+		Permitted(t, source.SendBack("g", LogOffset(t, sent), -1, nil))
+		require.NoError(t, source.Offsets.Commit(SinkAddr, "g", codec.LiteQueue("Lite", "a"), 0, 1))
+		target.Mirror(source.Creation("Lite"))
+		require.Equal(t, []string{"dead"}, target.DeadLetters("g"))
+	})
+}
+
 // After a reset a message fails as it did before, and so its retry looks like the earlier one.
 func TestForcedPromotionTakesOverTheRetryOfAReplayedMessage(t *testing.T) {
 	TwoSites(t, "", func(t *testing.T, source, target *Site) {
