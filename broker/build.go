@@ -145,7 +145,7 @@ func (b *Broker) buildMirrors() (err error) {
 		Gate: forward.Options{Serve: b.server.Serve, Begun: b.inFlight.Add, Done: b.inFlight.Done,
 			Client: client.New(links), PopLinks: &links,
 			Rewrite: func(cmd *codec.Command, from reactor.Conn) *codec.Command { return b.cluster.Forwarded(cmd, from) }},
-		Modes: b.modes, Horizons: b.horizons, Commit: func() error { return b.cluster.Commit() },
+		Modes: b.modes, Horizons: b.horizons, Stale: b.stale, Commit: func() error { return b.cluster.Commit() },
 		DrainSends:  func() { b.produce.Drain() },
 		KeepLite:    b.lite.Keep,
 		Retirement:  func() (bool, map[int32][]insight.OffsetRange) { return b.retire.Outcome() },

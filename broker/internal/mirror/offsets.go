@@ -1,11 +1,13 @@
 package mirror
 
 import (
+	"cmp"
 	"maps"
 	"reflect"
 	"slices"
 	"strings"
 
+	"skylark/broker/internal/stale"
 	"skylark/broker/pop"
 	"skylark/codec"
 	"skylark/internal/nested"
@@ -82,6 +84,35 @@ func (r *runner) seedOffsets(s *survey) error {
 		}
 		return r.commit(k, max(r.svc.o.Store.MinOffset(k.topic, k.id), 0))
 	})
+}
+
+// owed returns the value for insight.MirrorList. A group with any offset in a topic begins its other queues at the start.
+func (svc *Service) owed() map[string]map[string]int64 {
+	all := map[string]map[string]int64{}
+	for s, since := range svc.o.Stale.Owed {
+		if svc.o.Topics.Get(s.Topic) != nil && len(svc.o.Offsets.Offsets(s.Group, s.Topic)) == 0 {
+			nested.Inner(all, s.Topic)[s.Group] = min(since, cmp.Or(all[s.Topic][s.Group], since))
+		}
+	}
+	return all
+}
+
+// followOwed has the groups that have no offsets yet begin here where they would at the source.
+func (r *runner) followOwed(s *survey) {
+	o, rec := &r.svc.o, r.record()
+	for name, groups := range s.catalog.mirrors.Owed {
+		for group, since := range groups {
+			who := stale.Subscriber{Group: group, Topic: name}
+			switch known := o.Stale.AwaitedSince(who); {
+			case !rec.topics[name].exact(), known != 0 && known <= since, len(o.Offsets.Offsets(group, name)) > 0:
+			case since == stale.Always:
+				o.Stale.OweAll([]stale.Subscriber{who})
+			default:
+				o.Stale.Await(since, []stale.Subscriber{who})
+			}
+		}
+	}
+	o.Stale.Save()
 }
 
 // stuck returns the test for the offsets that must not follow, because their queue or their group's retries are not copied.

@@ -272,6 +272,7 @@ func (r *runner) follow(s *survey) error {
 	if err := errors.Join(r.addLinks(), r.noteDeletions(s), r.seedOffsets(s), r.padForStarts()); err != nil {
 		return err
 	}
+	r.followOwed(s)
 	for len(r.idle) > 0 && r.circulating.Load() < int64(cap(r.ready)) {
 		r.circulating.Add(1)
 		r.ready <- r.idle[0]

@@ -19,6 +19,7 @@ import (
 	"skylark/broker/internal/delivery"
 	"skylark/broker/internal/horizon"
 	"skylark/broker/internal/local"
+	"skylark/broker/internal/stale"
 	"skylark/broker/offset"
 	"skylark/broker/pop"
 	"skylark/broker/topic"
@@ -45,6 +46,7 @@ type Options struct {
 	Horizons  *horizon.Service
 	Groups    *group.Manager
 	Offsets   *offset.Manager
+	Stale     *stale.Table
 	Modes     *pop.ModeManager
 	Pop       func() *pop.Service
 	Delivery  *delivery.Service

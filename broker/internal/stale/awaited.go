@@ -2,6 +2,8 @@ package stale
 
 import (
 	"cmp"
+	"maps"
+	"slices"
 	"strings"
 )
 
@@ -48,6 +50,25 @@ func (t *Table) OwedTopics(group string) (list []string) {
 		}
 	}
 	return list
+}
+
+// Owed yields the subscribers that must not begin a topic at its end, each with the time in ms from which it is owed the
+// messages: those that are awaited, and those that consumed a deleted topic of that name. One may come twice.
+func (t *Table) Owed(yield func(Subscriber, int64) bool) {
+	for name, entry := range t.topics.All() {
+		rest, awaited := strings.CutPrefix(name, awaitedPrefix)
+		if group, topic, _ := strings.Cut(rest, " "); awaited && !yield(Subscriber{group, topic}, entry.Millis()) {
+			return
+		}
+		entry.mu.Lock()
+		groups := slices.Collect(maps.Keys(entry.d.Groups))
+		entry.mu.Unlock()
+		for _, group := range groups {
+			if !yield(Subscriber{group, name}, Always) {
+				return
+			}
+		}
+	}
 }
 
 // Await sets the result of AwaitedSince for those that have none.

@@ -179,6 +179,34 @@ func TestForcedPromotionTakesOverTheRetryOfAReplayedMessage(t *testing.T) {
 	})
 }
 
+func TestStoppedGroupBeginsARecreatedTopicAtTheTarget(t *testing.T) {
+	for name, early := range map[string]bool{"standby": true, "new mirror": false} {
+		t.Run(name, func(t *testing.T) {
+			TwoSites(t, "initPopOffsetByCheckMsgInMem=false\n", func(t *testing.T, source, target *Site) {
+				source.SendN("T", 0, 5)
+				source.Commit("g", "T", 0, 5)
+				if early {
+					target.Mirror(source.Creation())
+				}
+				source.RemoveTopic("T")
+				source.CreateTopic("T", 2, 6)
+				source.SendN("T", 0, 3)
+				if early {
+					target.RemoveTopic("T")
+					Elapse(SettleTime)
+				} else {
+					target.Mirror(source.Creation())
+				}
+				target.Mirror(promotion)
+				for _, s := range []*Site{source, target} {
+					got, _ := PopAnswer(t, s.PopAs("g", "T", func(h *codec.PopMessageRequestHeader) { h.InitMode = 1 }))
+					require.Equal(t, []string{"m0", "m1", "m2"}, PopTexts(got), s.Namesrv)
+				}
+			})
+		})
+	}
+}
+
 // The consumers had stopped before the old site's reset, so none has taken its mark.
 func TestUnusedResetCountsNoMoreOnTheWayBack(t *testing.T) {
 	for _, earlier := range []codec.QueueOffset{0, 4} {

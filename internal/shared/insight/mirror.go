@@ -147,6 +147,8 @@ type MirrorList struct {
 	Purged map[string]int64 `json:"purged,omitempty"`
 	// Stored has, for each topic with messages in removed queues, the number of queues up to the last of those.
 	Stored map[string]int32 `json:"stored,omitempty"`
+	// Owed is by topic and group. It has the store times, in ms, at which groups without offsets begin in place of the end.
+	Owed map[string]map[string]int64 `json:"owed,omitempty"`
 }
 
 // These begin the names in Mirror.Omitted that stand for no missing message.
