@@ -2,6 +2,7 @@ package mirror
 
 import (
 	"cmp"
+	"errors"
 	"maps"
 	"reflect"
 	"slices"
@@ -243,6 +244,31 @@ func (r *runner) applyOffsets(s *survey) error {
 		return err
 	}
 	return r.applyLiteOffsets(s, stuck)
+}
+
+// dropOffsets removes the offsets that a group has lost at the source, as when it was deleted and created again between two
+// surveys. A failover there can cause that too, so a consumer that would begin at the end is owed what it had not read.
+func (r *runner) dropOffsets(s *survey) (err error) {
+	o, rec, owed := &r.svc.o, r.record(), map[stale.Subscriber]int64{}
+	for k := range r.theirs {
+		t, key := rec.topics[k.topic], offsetKey(k.topic, k.group)
+		_, has := s.offsets[key][k.id]
+		_, had := s.safe[key][k.id]
+		if has || had || s.catalog.groups[k.group] == nil || !isUserGroup(k.group) || slices.Contains(t.Local, k.group) {
+			continue
+		}
+		if own, ok := o.Offsets.Query(k.group, k.topic, k.id); ok && t.exact() && own == r.written[k] {
+			who, since := stale.Subscriber{Group: k.group, Topic: k.topic}, o.Store.StoreTimeOf(k.topic, k.id, own-1)
+			owed[who] = max(min(since, cmp.Or(owed[who], since)), stale.Always)
+			err = errors.Join(err, r.setOffset(k, -1))
+			delete(r.written, k)
+		}
+	}
+	for who, since := range owed {
+		o.Stale.Await(since, []stale.Subscriber{who})
+	}
+	o.Stale.Save()
+	return err
 }
 
 // saveOffsets stores the source's offsets, after the offsets here that follow from them.

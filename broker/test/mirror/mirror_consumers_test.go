@@ -223,3 +223,21 @@ func TestUnusedResetCountsNoMoreOnTheWayBack(t *testing.T) {
 		})
 	}
 }
+
+func TestGroupThatIsCreatedAgainBetweenSurveysBeginsAnew(t *testing.T) {
+	for mode, want := range [][]string{{"m0", "m1", "m2", "m3"}, {"m1", "m2", "m3"}} {
+		TwoSites(t, "initPopOffsetByCheckMsgInMem=false\n", func(t *testing.T, source, target *Site) {
+			for i := range 4 {
+				source.MustSend("T", 0, "", fmt.Sprint("m", i))
+				Elapse(time.Second)
+			}
+			source.Commit("g", "T", 0, 2)
+			target.Mirror(source.Creation())
+			require.NoError(t, source.Manage.DeleteGroup("g", true))
+			source.CreateGroup("g", nil)
+			target.Mirror(promotion)
+			got, _ := PopAnswer(t, target.PopAs("g", "T", func(h *codec.PopMessageRequestHeader) { h.InitMode = int32(mode) }))
+			require.Equal(t, want, PopTexts(got))
+		})
+	}
+}
