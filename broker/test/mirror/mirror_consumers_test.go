@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	. "skylark/broker/internal/brokertest"
+	"skylark/broker/internal/stale"
 	"skylark/codec"
 	"skylark/internal/shared/insight"
 	"skylark/internal/testkit/errorfs"
@@ -240,4 +241,17 @@ func TestGroupThatIsCreatedAgainBetweenSurveysBeginsAnew(t *testing.T) {
 			require.Equal(t, want, PopTexts(got))
 		})
 	}
+}
+
+func TestAwaitedGroupBeginsAtTheSameMessageAtTheTarget(t *testing.T) {
+	TwoSites(t, "initPopOffsetByCheckMsgInMem=false\n", func(t *testing.T, source, target *Site) {
+		source.MustSend("T", 0, "", "older")
+		Elapse(time.Second)
+		source.Stale.Await(time.Now().UnixMilli(), []stale.Subscriber{{Group: "g", Topic: "T"}})
+		source.SendN("T", 0, 2)
+		target.Mirror(source.Creation())
+		target.Mirror(promotion)
+		got, _ := PopAnswer(t, target.PopAs("g", "T", func(h *codec.PopMessageRequestHeader) { h.InitMode = 1 }))
+		require.Equal(t, []string{"m0", "m1"}, PopTexts(got))
+	})
 }
