@@ -125,6 +125,9 @@ func numberInner(m *codec.Message, kind base.QueueKind, x *commitlog.Numbering) 
 // INNER_MULTI_QUEUE_OFFSET: as many items as INNER_MULTI_DISPATCH has, empty for what is no light queue.
 func (s *MessageStore) numberLight(m *codec.Message, x *commitlog.Numbering) PutResult {
 	m.Properties = record.DropProperty(m.Properties, record.MultiQueueOffsetPattern, codec.PropInnerMultiQueueOffset)
+	if m.Topic == codec.TransCheckMaxTimeTopic { // not committed; DispatchesLight must still read the logs that have such
+		return PutResult{}
+	}
 	names := string(record.Property(m.Properties, record.MultiDispatchPattern))
 	x.Suffix = append(x.Suffix, record.MultiQueueOffsetPattern...)
 	for i, name := range strings.Split(names, codec.LMQDispatchSeparator) {

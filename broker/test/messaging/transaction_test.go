@@ -230,3 +230,17 @@ func TestTransactionKill(t *testing.T) {
 		}
 	})
 }
+
+// A transaction that was given up is not committed, and a send to a retry topic needs no right to light queues.
+func TestGivenUpTransactionStaysOutOfLightQueues(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := VirtualBroker(t, QuickTransactions+"enableLmq=true\nenableMultiDispatch=true\n")
+		b.Produce("c", "pg")
+		for _, to := range []string{"T", codec.RetryTopic("g")} {
+			b.MustSend(to, 0, "INNER_MULTI_DISPATCH\x01%LMQ%q\x02INNER_MULTI_QUEUE_OFFSET\x010\x02"+HalfProps("pg"), "m")
+		}
+		time.Sleep(20 * time.Second)
+		require.Len(t, b.All(codec.TransCheckMaxTimeTopic, 0), 2)
+		require.Zero(t, b.Store().MaxOffset("%LMQ%q", 0))
+	})
+}
