@@ -314,3 +314,31 @@ func TestUserLimitsHoldThroughAProxy(t *testing.T) {
 	require.NoError(t, c.Close())
 	s.eventually(func() bool { return third.join("third") == nil })
 }
+
+// A RocketMQ broker would add the dead letter to the light queues, and checks no right to them.
+func TestRetryKeepsOnlyPermittedLightQueues(t *testing.T) {
+	t.Parallel()
+	s := newSystem(t, trusting)
+	s.addAlice()
+	s.allow("Topic:%LMQ%own")
+	c := s.dial(s.addProxy(enforcing).RemotingAddr(), client.Options{Credentials: alice})
+	for _, code := range []int{codec.ReqSendMessage, codec.ReqSendMessageV2} {
+		for queues, want := range map[string]string{"%LMQ%own": "%LMQ%own", "%LMQ%own,%LMQ%other": ""} {
+			req := codec.NewRequest(code)
+			(&codec.SendMessageHeader{Topic: []byte(codec.RetryTopic("G")), ReconsumeTimes: 99,
+				Properties: codec.Field{Value: []byte("k\x01v\x02INNER_MULTI_DISPATCH\x01" + queues)}}).Encode(req)
+			req.Body = []byte("m")
+			sent, err := c.Do(t.Context(), c.addr, req)
+			require.NoError(t, err)
+			_, at, err := codec.ParseOffsetMsgID(sent.Get("msgId"))
+			require.NoError(t, err)
+			stored, err := s.direct("a").ask(codec.ReqViewMessageByID, &codec.ViewMessageRequestHeader{Offset: at}, nil)
+			require.NoError(t, err)
+			rec, err := codec.ParseRecord(stored.Body, false)
+			require.NoError(t, err)
+			got, _ := rec.Property(codec.PropInnerMultiDispatch)
+			require.Equal(t, want, string(got))
+			require.Contains(t, string(rec.Properties), "k\x01v\x02")
+		}
+	}
+}

@@ -34,6 +34,14 @@ func (c *Caller) Send(h *codec.SendMessageHeader, body []byte) error {
 	return err
 }
 
+// StripRetry removes the light queues from a send to a retry topic, unless the caller may publish to them all. A RocketMQ
+// broker adds a dead letter to them.
+func (c *Caller) StripRetry(h *codec.SendMessageHeader, cmd *codec.Command) {
+	if props := h.Properties.AppendValue(nil); authorizeLightQueues(c, props) != nil {
+		cmd.Set(string(h.Properties.Key), string(codec.RemoveProperty(nil, props, codec.PropInnerMultiDispatch)))
+	}
+}
+
 // IsRetry reports whether a send has the form of the copy that a consumer makes when its send-back has failed. Any client
 // can forge that form, so the rate limits also look for the original.
 func IsRetry(h *codec.SendMessageHeader) bool {

@@ -5,6 +5,7 @@ import (
 
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/shared/access"
 	"skylark/internal/shared/acl"
 )
 
@@ -29,11 +30,22 @@ func (s *session) authorize(r *request) (err error) {
 	if err := r.caller.Request(r.cmd.Code, r.args, r.cmd.Body); err != nil {
 		return s.audit(r, err)
 	}
+	if h := r.retry(); h != nil {
+		r.caller.StripRetry(h, r.cmd)
+	}
 	// A broker's JSON parser may find names that ours skips, so the proxy signs only what it has checked.
 	if r.rule.inBody && s.cluster.Access.Credentials().AccessKey != "" {
 		r.cmd.Body, err = body.Encode(r.args)
 	}
 	return err
+}
+
+// retry returns the header of a send to a retry topic, or nil.
+func (r *request) retry() *codec.SendMessageHeader {
+	if h, ok := r.args.(*codec.SendMessageHeader); ok && codec.IsRetryTopic(access.Borrow(h.Topic)) {
+		return h
+	}
+	return nil
 }
 
 // authorizeRecord checks a request that names a message by its log offset.

@@ -47,7 +47,8 @@ func (t *turn) FinishTurn(*rpc.Turn) {
 // relayDirectly reports whether it has taken care of the request. It does not wait.
 func (s *session) relayDirectly(r *request, t *turn, of *rpc.Turn) bool {
 	if !r.rule.direct || t.link == nil && !s.intake.idle() || !s.authenticateNow(r, t) || t.parse(r) != nil ||
-		!r.caller.Unrestricted() && r.caller.Request(r.cmd.Code, r.args, r.cmd.Body) != nil || !s.fitsTypeNow(r, t) {
+		!r.caller.Unrestricted() && (r.retry() != nil || r.caller.Request(r.cmd.Code, r.args, r.cmd.Body) != nil) ||
+		!s.fitsTypeNow(r, t) {
 		return false
 	}
 	broker, _ := r.destination()
