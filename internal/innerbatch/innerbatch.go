@@ -39,8 +39,9 @@ func Entry(batch *codec.Record, at codec.QueueOffset) (codec.Record, bool) {
 	return codec.Record{}, false
 }
 
-// Named returns the messages of a record that a client knows by an id. The id of an inner batch stands for all of them.
-func Named(rec *codec.Record, id string) (named []codec.Record) {
+// Named returns the messages of a record that a client knows by an id, or nil if there are none. The id of an inner batch
+// stands for all of them.
+func Named(rec *codec.Record, id string) iter.Seq[codec.Record] {
 	hasKey := func(r *codec.Record) bool {
 		key, ok := r.Property(codec.PropUniqKey)
 		return ok && string(key) == id
@@ -50,12 +51,13 @@ func Named(rec *codec.Record, id string) (named []codec.Record) {
 	if rec.IsInnerBatch() {
 		messages = Unpack(rec, rec.QueueOffset)
 	}
-	for m := range messages {
-		if whole || hasKey(&m) {
-			named = append(named, m)
-		}
+	named := func(yield func(codec.Record) bool) {
+		messages(func(m codec.Record) bool { return !whole && !hasKey(&m) || yield(m) })
 	}
-	return named
+	for range named {
+		return named
+	}
+	return nil
 }
 
 // entryProperties adds what an entry lacks of its batch's properties, if there is room. Filters look at both.

@@ -1,6 +1,7 @@
 package innerbatch
 
 import (
+	"bytes"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -27,4 +28,13 @@ func TestEntryInheritsFromItsBatch(t *testing.T) {
 		_, ok = Entry(&batch, outside)
 		require.False(t, ok, outside)
 	}
+}
+
+// Each message gets the batch's properties, so a batch of under 1 MiB may unpack to 1 GiB.
+func TestNamedDoesNotUnpackAllAtOnce(t *testing.T) {
+	entry, err := codec.AppendBatchEntry(nil, codec.BatchEntry{Body: []byte("m")})
+	require.NoError(t, err)
+	batch := &codec.Record{SysFlag: codec.SysFlagInnerBatch | codec.SysFlagNeedUnwrap, Body: bytes.Repeat(entry, 1000),
+		Properties: []byte("UNIQ_KEY\x01ID\x02")}
+	require.Less(t, testing.AllocsPerRun(1, func() { require.NotNil(t, Named(batch, "ID")) }), 100.0)
 }

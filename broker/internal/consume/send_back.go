@@ -3,8 +3,10 @@ package consume
 import (
 	"errors"
 	"fmt"
+	"iter"
 	"math"
 	"math/rand/v2"
+	"slices"
 	"strings"
 
 	"skylark/broker/group"
@@ -34,20 +36,23 @@ func (svc *Service) SendBack(h *codec.ConsumerSendMsgBackRequestHeader, owner st
 			svc.o.Self.Addr.Text)
 	}
 	failed, err := svc.findFailed(h)
+	if failed == nil {
+		return 0, err
+	}
 	var last store.PhyOffset
-	for i := range failed {
-		end, err := svc.copyFailed(h, g, &failed[i], owner)
+	for rec := range failed {
+		end, err := svc.copyFailed(h, g, &rec, owner)
 		if err != nil {
 			return 0, err
 		}
 		last = max(last, end)
 	}
-	return last, err
+	return last, nil
 }
 
 // findFailed returns the messages that a send-back means. Its offset alone may mean another message by now, if it is from
 // a part of the log that a failover has cut off, or from the source of a mirror.
-func (svc *Service) findFailed(h *codec.ConsumerSendMsgBackRequestHeader) ([]codec.Record, error) {
+func (svc *Service) findFailed(h *codec.ConsumerSendMsgBackRequestHeader) (iter.Seq[codec.Record], error) {
 	raw, _, err := svc.o.Store.FindRecord(h.Offset)
 	var rec codec.Record
 	if err == nil {
@@ -62,9 +67,9 @@ func (svc *Service) findFailed(h *codec.ConsumerSendMsgBackRequestHeader) ([]cod
 			return nil, refusal.Newf(codec.RespMessageIllegal, "the batch at %d has no queue offset %d", h.Offset, *h.QueueOffset)
 		}
 	}
-	failed, mirrors := []codec.Record{rec}, svc.o.Refers != nil && svc.o.Refers()
+	failed, mirrors := slices.Values([]codec.Record{rec}), svc.o.Refers != nil && svc.o.Refers()
 	if err == nil && h.OriginMsgID != "" {
-		if named := innerbatch.Named(&rec, h.OriginMsgID); len(named) > 0 {
+		if named := innerbatch.Named(&rec, h.OriginMsgID); named != nil {
 			failed = named
 		} else if mirrors || isGeneratedID(h.OriginMsgID) {
 			err = errors.New("the message there has another id")

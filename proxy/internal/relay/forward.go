@@ -73,7 +73,7 @@ func (s *session) leader(r *request, topic string) (string, error) {
 func (s *session) forwardToHolder(r *request, at codec.PhyOffset, id string) {
 	for _, broker := range s.allBrokers() {
 		rec, _ := s.cluster.Record(s.ctx, broker, at) // another broker may have it
-		if rec != nil && len(innerbatch.Named(rec, id)) > 0 {
+		if rec != nil && innerbatch.Named(rec, id) != nil {
 			s.relay(r, broker, r.finish)
 			return
 		}
