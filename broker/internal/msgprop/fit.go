@@ -5,8 +5,9 @@ import "skylark/codec"
 // OriginGroup names the group that a POP retry belongs to, as in Java 5.5.
 const OriginGroup = "ORIGIN_GROUP"
 
-// informational lists the broker's properties that no delivery depends on, the least useful first.
-var informational = []string{codec.PropTimerEnqueueMs, codec.PropTimerDequeueMs, codec.PropTimerRollTimes,
+// informational lists the properties of brokers and client libraries that no delivery depends on, the least useful first.
+var informational = []string{codec.PropMinOffset, codec.PropMaxOffset, codec.PropConsumeStartTimestamp,
+	codec.PropTimerEnqueueMs, codec.PropTimerDequeueMs, codec.PropTimerRollTimes,
 	codec.PropTransactionCheckTimes, codec.PropCluster, codec.PropFirstPopTime, codec.PropOriginMessageID,
 	codec.PropTraceSwitch, codec.PropMsgRegion, codec.PropTransactionID, codec.PropOriginStored}
 

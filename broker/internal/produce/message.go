@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"strconv"
 
+	"skylark/broker/internal/msgprop"
 	"skylark/broker/internal/refusal"
 	"skylark/broker/topic"
 	"skylark/broker/transaction"
@@ -37,6 +38,10 @@ func (batch *Batch) buildMessage(t *topic.Topic, dead bool) error {
 	}
 	s := batch.copyProperties(dead)
 	m.Properties = batch.props
+	isCopy := dead || codec.IsRetryTopic(t.Name)
+	if isCopy && s.innerNum { // from a consumer that cannot unpack an inner batch
+		m.Properties, s.innerNum = codec.RemoveProperty(nil, m.Properties, codec.PropInnerNum), false
+	}
 	m.WaitStoreMsgOK = !s.noWait
 	batch.event, batch.dead = s.event(), nil
 	if dead {
@@ -54,7 +59,7 @@ func (batch *Batch) buildMessage(t *topic.Topic, dead bool) error {
 	if !h.Batch && !batch.roomForRetry(len(m.Properties), t.Name) {
 		return refusal.New(codec.RespMessageIllegal, errNoRoomForRetry.Error())
 	}
-	if s.replyTo != nil && !codec.IsRetryTopic(t.Name) && !dead { // retries are sent by consumers
+	if s.replyTo != nil && !isCopy { // retries are sent by consumers
 		svc.o.Clients.NoteRequester(s.replyTo, batch.caller.Conn)
 	}
 	if h.Batch || inner {
@@ -63,10 +68,26 @@ func (batch *Batch) buildMessage(t *topic.Topic, dead bool) error {
 		}
 		return batch.markInnerBatch()
 	}
-	if dead { // the marks of a transaction or a timer are left over from the original
-		return nil
+	if isCopy {
+		return batch.routeCopy(&s, dead)
 	}
 	return batch.route(&s)
+}
+
+// routeCopy is route for a retry or a dead letter that a consumer sends. The consumer has added properties, so the copy
+// gives up what it must to fit into a record, at last its delay.
+func (batch *Batch) routeCopy(s *propertySummary, dead bool) error {
+	m, direct, fits := &batch.msg, batch.msg, false
+	if !dead { // else the marks of a transaction or a timer are left over from the original
+		if err := batch.route(s); err != nil {
+			return err
+		}
+	}
+	if m.Properties, fits = msgprop.Fit(m.Properties); !fits && (dead || m.Topic == codec.ScheduleTopic) {
+		*m = direct
+		m.Properties, _ = msgprop.Fit(codec.RemoveProperty(nil, m.Properties, msgprop.Delays...))
+	}
+	return nil
 }
 
 var errNoRoomForRetry = fmt.Errorf("the properties leave no room for %s, which a retry needs; the limit is %d bytes",

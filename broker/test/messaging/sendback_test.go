@@ -2,6 +2,8 @@ package messaging_test
 
 import (
 	"fmt"
+	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -240,6 +242,63 @@ func TestDeadLetterThatAConsumerSendsIsNotHeldBack(t *testing.T) {
 			})))
 			synctest.Wait()
 			require.Len(t, b.All(codec.DLQTopic("G"), 0), 1, left)
+		})
+	}
+}
+
+// ownCopy is what a Java consumer sends to its retry topic after a message's first failure, or its second and last.
+func ownCopy(rec codec.Record, failures int32) *codec.Command {
+	return SendWith(codec.RetryTopic("G"), rec.Body, func(h *codec.SendMessageHeader) {
+		h.ReconsumeTimes, h.MaxReconsumeTimes, h.HasMax = failures, 1, true
+		h.Properties.Value = append(slices.Clone(rec.Properties), "MIN_OFFSET\x010\x02MAX_OFFSET\x011\x02DELAY\x011\x02"+
+			"CONSUME_START_TIME\x011700000000000\x02ORIGIN_MESSAGE_ID\x017F00000100002A9F000000000000002A\x02"+
+			"RETRY_TOPIC\x01"+string(rec.Topic)...)
+	})
+}
+
+// Java 4.9 does not unpack an inner batch, so its copy has the batch's properties.
+func TestConsumersCopyOfAnInnerBatch(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := Start(t, Setup{FS: vfs.NewMem(), Virtual: true})
+		b.CreateBatchTopic("T", 1)
+		data := slices.Concat(BatchEntry(t, "x", ""), BatchEntry(t, "y", ""))
+		Permitted(t, b.Do(BatchRequest("T", "UNIQ_KEY\x01U", data)))
+		synctest.Wait()
+		for i, to := range []string{codec.RetryTopic("G"), codec.DLQTopic("G")} {
+			Permitted(t, b.Do(ownCopy(b.All("T", 0)[0], int32(i+1))))
+			time.Sleep(2 * time.Second)
+			b.RequireQueue(to, 0, string(data))
+			require.EqualValues(t, 1, b.Store().MaxOffset(to, 0))
+		}
+	})
+}
+
+// Whatever the broker has accepted from a producer, it accepts again with what a consumer adds.
+func TestConsumersCopyWithLongProperties(t *testing.T) {
+	for _, delay := range []string{"", "DELAY\x011\x02"} {
+		synctest.Test(t, func(t *testing.T) {
+			b := Start(t, Setup{FS: vfs.NewMem(), Virtual: true})
+			name := strings.Repeat("T", 100)
+			b.CreateTopic(name, 1, 6)
+			for n := codec.MaxPropertiesBytes - 500; n < codec.MaxPropertiesBytes; n += 10 {
+				b.Send(name, 0, delay+"k\x01"+strings.Repeat("v", n), []byte("m"))
+			}
+			time.Sleep(2 * time.Second)
+			accepted := b.All(name, 0)
+			require.NotEmpty(t, accepted)
+			for i, to := range []string{codec.RetryTopic("G"), codec.DLQTopic("G")} {
+				var want, got []int
+				for _, rec := range accepted {
+					Permitted(t, b.Do(ownCopy(rec, int32(i+1))))
+					want = append(want, len(Prop(t, rec, "k")))
+				}
+				time.Sleep(2 * time.Second)
+				for _, rec := range b.All(to, 0) {
+					require.Equal(t, name, Prop(t, rec, codec.PropRetryTopic))
+					got = append(got, len(Prop(t, rec, "k")))
+				}
+				require.ElementsMatch(t, want, got)
+			}
 		})
 	}
 }
