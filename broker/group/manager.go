@@ -163,7 +163,7 @@ func (m *Manager) Find(name string) (*Group, error) {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if err := m.create([]string{name}); err != nil {
+	if err := m.create([]string{name}, nil); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrNotExist, err)
 	}
 	return m.Get(name), nil
@@ -180,15 +180,18 @@ func (m *Manager) mayCreate(name string) error {
 }
 
 // FindAll makes those of many groups that Find would make, with one write.
-func (m *Manager) FindAll(names []string) {
+func (m *Manager) FindAll(names []string) { m.Adopt(names, nil) }
+
+// Adopt is FindAll with another broker's settings. A group gets the defaults if that has none, or none that are valid here.
+func (m *Manager) Adopt(names []string, models map[string]*body.SubscriptionGroupConfig) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	// Find tells why a group is missing.
-	_ = m.create(slices.DeleteFunc(slices.Clone(names), func(name string) bool { return m.mayCreate(name) != nil }))
+	_ = m.create(slices.DeleteFunc(slices.Clone(names), func(name string) bool { return m.mayCreate(name) != nil }), models)
 }
 
 // create makes the groups that are missing, as far as the limit allows.
-func (m *Manager) create(names []string) (err error) {
+func (m *Manager) create(names []string, models map[string]*body.SubscriptionGroupConfig) (err error) {
 	var d delta
 	for _, name := range names {
 		if m.Get(name) != nil {
@@ -197,7 +200,11 @@ func (m *Manager) create(names []string) (err error) {
 		if err = m.checkLimit(d.Len()+1, true); err != nil {
 			break
 		}
-		m.configure(&d, *body.NewSubscriptionGroupConfig(name))
+		c := models[name]
+		if c == nil || c.GroupName != name || Check(c) != nil {
+			c = body.NewSubscriptionGroupConfig(name)
+		}
+		m.configure(&d, merged(nil, *c))
 		m.o.Log.Info("subscription group created", "group", name)
 	}
 	if d.Len() == 0 {

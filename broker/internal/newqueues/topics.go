@@ -104,8 +104,8 @@ func (svc *Service) startGroupsOf(addr, name string, queues int32) error {
 	}))
 }
 
-// createGroupsOf creates groups as their first heartbeats would, so that metrics and drains see their lag. It leaves out
-// those of which the other broker has only kept the offsets.
+// createGroupsOf copies the missing groups from another broker, so that metrics and drains see their lag. It leaves out
+// those of which that broker has only kept the offsets.
 func (svc *Service) createGroupsOf(addr string, groups []string) error {
 	groups = slices.DeleteFunc(groups, func(group string) bool { return svc.o.Groups.Get(group) != nil })
 	if len(groups) == 0 || !svc.o.Config.Broker().AutoCreateSubscriptionGroup {
@@ -116,8 +116,8 @@ func (svc *Service) createGroupsOf(addr string, groups []string) error {
 	if err == nil {
 		err = body.Decode(resp.Body, &theirs)
 	}
-	if err == nil && !svc.o.Self.IsSlave() {
-		svc.o.Groups.FindAll(slices.DeleteFunc(groups, func(g string) bool { return theirs.SubscriptionGroupTable[g] == nil }))
+	if models := theirs.SubscriptionGroupTable; err == nil && !svc.o.Self.IsSlave() {
+		svc.o.Groups.Adopt(slices.DeleteFunc(groups, func(g string) bool { return models[g] == nil }), models)
 	}
 	return err
 }

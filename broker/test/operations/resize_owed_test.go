@@ -52,3 +52,23 @@ func TestShrinkWaitsForAGroupThatBeganWhileTheBrokerWasAway(t *testing.T) {
 		f.must("topic update", shrink)
 	})
 }
+
+func TestBrokerCopiesTheSettingsOfTheGroupsThatItLearnsOf(t *testing.T) {
+	begin := func(f *fleet) {
+		f.must("group create", "group=keyed ordered=true maxRetries=3 attributes=order.scope=key brokers=broker-a")
+		f.a.Commit("keyed", "T", 0, 0)
+	}
+	check := func(f *fleet) {
+		Elapse(time.Minute)
+		require.Equal(f, f.a.Groups.Get("keyed").Config, f.b.Groups.Get("keyed").Config)
+	}
+	withOldTopic(t, func(f *fleet) {
+		absences["restart"](f, func() { Elapse(3 * time.Minute); begin(f) })
+		check(f)
+	})
+	twoBrokers(t, "", func(f *fleet) {
+		begin(f)
+		f.b.CreateTopic("T", 2, 6)
+		check(f)
+	})
+}
