@@ -40,16 +40,38 @@ func (t *Table) Awaits(s Subscriber) bool {
 	return t.AwaitedSince(s) != 0 || t.AwaitedSince(Everyone) != 0
 }
 
+// owedIndex has the OwedTopics of all groups, as of a count of changes.
+type owedIndex struct {
+	changes int64
+	topics  map[string][]string
+}
+
 // OwedTopics returns the topics that a group does not begin at the end: it is awaited there, or has consumed a deleted topic
-// of that name.
-func (t *Table) OwedTopics(group string) (list []string) {
-	prefix := Subscriber{Group: group}.name()
-	for name := range t.topics.All() {
-		if topic, awaited := strings.CutPrefix(name, prefix); awaited || t.Consumed(group, name) {
-			list = append(list, topic)
-		}
+// of that name. The result is read-only. The first call after a change walks the whole table.
+func (t *Table) OwedTopics(group string) []string {
+	index, changes := t.owed.Load(), t.owedChanges.Load()
+	if index != nil && index.changes == changes {
+		return index.topics[group]
 	}
-	return list
+	topics := map[string][]string{}
+	for name, entry := range t.topics.All() {
+		if s, ok := awaitedIn(name); ok {
+			topics[s.Group] = append(topics[s.Group], s.Topic)
+		}
+		entry.mu.Lock()
+		for g := range entry.d.Groups {
+			topics[g] = append(topics[g], name)
+		}
+		entry.mu.Unlock()
+	}
+	t.owed.Store(&owedIndex{changes, topics})
+	return topics[group]
+}
+
+func awaitedIn(name string) (s Subscriber, ok bool) {
+	rest, ok := strings.CutPrefix(name, awaitedPrefix)
+	s.Group, s.Topic, _ = strings.Cut(rest, " ")
+	return s, ok
 }
 
 // Owed yields the subscribers that must not begin a topic at its end, each with the time in ms from which it is owed the
@@ -103,8 +125,7 @@ func (t *Table) await(since int64, list []Subscriber, replace bool) {
 // StopAwaiting removes the entries that match.
 func (t *Table) StopAwaiting(match func(Subscriber) bool) {
 	for name := range t.topics.All() {
-		rest, awaited := strings.CutPrefix(name, awaitedPrefix)
-		if group, topic, _ := strings.Cut(rest, " "); awaited && match(Subscriber{group, topic}) {
+		if s, ok := awaitedIn(name); ok && match(s) {
 			t.mu.Lock()
 			t.topics.Set(name, nil)
 			t.changed(name)

@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"strconv"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -43,4 +44,27 @@ func TestNoAwaitedGroupIsForgottenAtTheLimit(t *testing.T) {
 	table.Await(300, []Subscriber{{"late", "T"}, {"late", "U"}})
 	require.EqualValues(t, 300, table.AwaitedSince(Subscriber{"late", "T"}))
 	require.EqualValues(t, 300, table.AwaitedSince(Subscriber{"late", "U"}))
+}
+
+// Each scrape of the metrics asks for every group. A walk of the table for each would take many seconds.
+func TestOwedTopicsOfManyGroupsTakeOneWalk(t *testing.T) {
+	table := emptyTable()
+	var many []Subscriber
+	for i := range maxAwaited {
+		many = append(many, Subscriber{"g" + strconv.Itoa(i), "T"})
+	}
+	table.Await(500, many)
+	began := time.Now()
+	for _, s := range many {
+		require.Equal(t, []string{"T"}, table.OwedTopics(s.Group))
+		require.Less(t, time.Since(began), 5*time.Second)
+	}
+
+	slave := emptyTable()
+	require.Empty(t, slave.OwedTopics("g0"))
+	table.Add("U", Deletion{Groups: map[string]map[int32]Span{"g0": {0: {}}}})
+	require.NoError(t, slave.Apply(table.Snapshot()))
+	require.ElementsMatch(t, []string{"T", "U"}, slave.OwedTopics("g0"))
+	table.StopAwaiting(func(Subscriber) bool { return true })
+	require.Equal(t, []string{"U"}, table.OwedTopics("g0"))
 }

@@ -39,6 +39,9 @@ type Table struct {
 	hasEvicted atomic.Bool
 	topics     cowtable.Table[Topic]
 	unshared   tablelog.Dirty[string]
+
+	owed        atomic.Pointer[owedIndex]
+	owedChanges atomic.Int64
 }
 
 // Open reads the table's file, or its copy.
@@ -99,6 +102,14 @@ func (t *Table) set(name string, d Deletion) {
 func (t *Table) changed(name string) {
 	t.file.MarkChanged()
 	t.unshared.Add(name)
+	t.outdateOwed(name)
+}
+
+// outdateOwed follows the change of an entry.
+func (t *Table) outdateOwed(name string) {
+	if !isBlock(name) || strings.HasPrefix(name, awaitedPrefix) {
+		t.owedChanges.Add(1)
+	}
 }
 
 // Add records a deletion.
@@ -231,6 +242,7 @@ func (t *Table) Apply(changes tablelog.Entries) error {
 		} else {
 			t.set(name, d)
 		}
+		t.outdateOwed(name)
 	}
 	return nil
 }
