@@ -105,7 +105,10 @@ func (svc *Service) deletionOf(topic string) *stale.Topic {
 
 func (svc *Service) positionsIn(topic string) stale.Deletion {
 	d := stale.Deletion{Millis: svc.o.Clock.Millis(), Ends: map[int32]codec.QueueOffset{},
-		Static: svc.o.Statics.Get(topic) != nil}
+		Static: svc.o.Statics.Get(topic) != nil, Committed: map[string]bool{}}
+	for _, group := range svc.o.Offsets.GroupsOf(topic) {
+		d.Committed[group] = true
+	}
 	for _, id := range svc.o.Store.Queues(topic) {
 		d.Ends[id] = svc.o.Store.MaxOffset(topic, id)
 	}

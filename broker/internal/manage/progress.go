@@ -39,6 +39,7 @@ func (svc *Service) consumedTopics(group string) []string {
 		}
 		names = slices.AppendSeq(names, maps.Keys(members.Subscriptions()))
 	}
+	names = append(names, svc.unbegunTopics(group)...)
 	names = slices.DeleteFunc(names, func(name string) bool {
 		if _, _, isLite := codec.SplitLiteQueue(name); isLite || name == liteParent {
 			return !isLite // the group has no offsets in the parent

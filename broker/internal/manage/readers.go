@@ -26,6 +26,17 @@ func (svc *Service) PossibleReadersOf(topic string) (pulling, unsubscribed []str
 	})
 }
 
+// unbegunTopics returns the topics that were made again after a group had offsets in them. It may have none there yet.
+func (svc *Service) unbegunTopics(group string) (list []string) {
+	for _, name := range svc.o.Stale.OwedTopics(group) {
+		t := svc.o.Topics.Get(name)
+		if t != nil && !t.IsLite() && !codec.IsLMQ(name) && !codec.IsRetryTopic(name) && svc.o.Stale.HadOffsets(group, name) {
+			list = append(list, name)
+		}
+	}
+	return list
+}
+
 // PulledQueues returns the queues of the topics that a group has read or is owed, and that EachQueue leaves out.
 func (svc *Service) PulledQueues(group string) (list []insight.PulledQueue) {
 	members := svc.o.Consumers.Get(group)

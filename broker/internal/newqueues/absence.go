@@ -60,6 +60,7 @@ func (svc *Service) OwedFrom(group, name string, id int32) (at codec.QueueOffset
 
 // Forget is told that a group was deleted with its offsets.
 func (svc *Service) Forget(group string) {
+	svc.o.Stale.ForgetOffsets(group)
 	svc.o.Stale.StopAwaiting(func(s stale.Subscriber) bool { return s.Group == group })
 	svc.o.Stale.Save()
 }

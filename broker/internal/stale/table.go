@@ -92,6 +92,29 @@ func (t *Table) Consumed(group, topic string) (consumed bool) {
 	return consumed
 }
 
+// HadOffsets reports whether a group has Consumed a deleted topic of this name with offsets on this broker.
+func (t *Table) HadOffsets(group, topic string) bool {
+	deleted := t.Get(topic)
+	if deleted == nil {
+		return false
+	}
+	deleted.mu.Lock()
+	defer deleted.mu.Unlock()
+	return deleted.d.Committed[group] && deleted.d.Groups[group] != nil
+}
+
+// ForgetOffsets makes HadOffsets false for a deleted group. Its members may still run, so they are still led back.
+func (t *Table) ForgetOffsets(group string) {
+	for _, name := range t.OwedTopics(group) {
+		if deleted := t.Get(name); deleted != nil {
+			deleted.mu.Lock()
+			delete(deleted.d.Committed, group)
+			t.changed(name)
+			deleted.mu.Unlock()
+		}
+	}
+}
+
 func (t *Table) set(name string, d Deletion) {
 	if name = strings.Clone(name); isBlock(name) && !strings.HasPrefix(name, broadcasters) {
 		t.hasEvicted.Store(true)

@@ -51,6 +51,8 @@ type Deletion struct {
 	Started map[string]map[int32]bool `json:"started,omitempty"`
 	// Groups has each clustering group that consumed the topic, with the offsets that its members may hold.
 	Groups map[string]map[int32]Span `json:"groups,omitempty"`
+	// Committed has those of the Groups that had offsets, and so lag. The others may broadcast, or keep their own offsets.
+	Committed map[string]bool `json:"committed,omitempty"`
 	// Members is by group and client id.
 	Members map[string]map[string]Member `json:"members,omitempty"`
 	// Bits is the only field of an entry that is a block of a Bloom filter.
@@ -95,6 +97,9 @@ func (d *Deletion) inherit(earlier *Deletion) {
 		for id, s := range spans {
 			d.AddSpan(group, id, s)
 		}
+		if earlier.Committed[group] {
+			d.Committed = with(d.Committed, group, true)
+		}
 	}
 	for group, members := range earlier.Members {
 		for id, m := range members {
@@ -118,7 +123,7 @@ type Topic struct {
 	table *Table
 	name  string
 
-	mu sync.Mutex // of d.Started, d.Groups and d.Members
+	mu sync.Mutex // of d.Started, d.Groups, d.Committed and d.Members
 	d  Deletion
 }
 

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	. "skylark/broker/internal/brokertest"
+	"skylark/codec/body"
 )
 
 // madeAgain recreates T while the group away is stopped. The group g reads the one message of the new topic.
@@ -70,5 +71,28 @@ func TestBrokerCopiesTheSettingsOfTheGroupsThatItLearnsOf(t *testing.T) {
 		begin(f)
 		f.b.CreateTopic("T", 2, 6)
 		check(f)
+	})
+}
+
+func TestStoppedGroupHasLagInATopicThatWasMadeAgain(t *testing.T) {
+	threeMessages(t, func(f *fleet) {
+		p := f.broadcaster("c", body.ConsumePassively).Peer
+		pullOne(p, "T", 3)
+		p.Close()
+		Elapse(time.Second)
+		f.madeAgain()
+		require.EqualValues(f, 1, f.a.LagOf("away"))
+		require.Zero(f, f.a.LagOf("all"), "a broadcasting group has no lag")
+
+		f.a.RemoveTopic("T")
+		require.Zero(f, f.a.LagOf("away"))
+		f.a.CreateTopic("T", 2, 6)
+		f.a.SendN("T", 0, 2)
+		outages["restart"](f, nil)
+		require.EqualValues(f, 2, f.a.LagOf("away"))
+
+		f.must("group delete", "group=away")
+		f.a.CreateGroup("away", nil)
+		require.Zero(f, f.a.LagOf("away"), "a namesake may read other topics")
 	})
 }
