@@ -43,6 +43,18 @@ func (svc *Service) EarlyReaders() (list []insight.EarlyReader) {
 	return list
 }
 
+// FormerReaders returns insight.Readers.Former.
+func (svc *Service) FormerReaders() (list []insight.Reader) {
+	for _, g := range svc.o.Groups.All() {
+		for _, topic := range svc.o.Stale.OwedTopics(g.Name) {
+			if !codec.IsLMQ(topic) && !codec.IsRetryTopic(topic) && svc.o.Stale.HadOffsets(g.Name, topic) {
+				list = append(list, insight.Reader{Group: g.Name, Topic: topic})
+			}
+		}
+	}
+	return list
+}
+
 // doubtfulGroups returns insight.Readers.Doubtful. mayLack selects the topics whose list may lack readers.
 func (svc *Service) doubtfulGroups(topic string, mayLack func(topic string) bool) (names []string) {
 	broadcasts := map[string]bool{}

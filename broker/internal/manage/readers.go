@@ -26,11 +26,16 @@ func (svc *Service) PossibleReadersOf(topic string) (pulling, unsubscribed []str
 	})
 }
 
-// unbegunTopics returns the topics that were made again after a group had offsets in them. It may have none there yet.
+// unbegunTopics returns the topics that were made again after a group had offsets in them, here or on another broker.
+// It may have none there yet.
 func (svc *Service) unbegunTopics(group string) (list []string) {
 	for _, name := range svc.o.Stale.OwedTopics(group) {
 		t := svc.o.Topics.Get(name)
-		if t != nil && !t.IsLite() && !codec.IsLMQ(name) && !codec.IsRetryTopic(name) && svc.o.Stale.HadOffsets(group, name) {
+		if t == nil || t.IsLite() || codec.IsLMQ(name) || codec.IsRetryTopic(name) {
+			continue
+		}
+		if svc.o.Stale.HadOffsets(group, name) || svc.o.Statics.Get(name) == nil &&
+			svc.o.Stale.AwaitedSince(stale.Subscriber{Group: group, Topic: name}) == stale.Always {
 			list = append(list, name)
 		}
 	}

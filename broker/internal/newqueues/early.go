@@ -11,6 +11,7 @@ import (
 
 // A broadcasting consumer whose topic is in no route sends its heartbeats only to the brokers of its other topics. Those
 // lack the topic, so no question about it reaches them. They are asked when a topic comes here, and after an absence.
+// Likewise, only the brokers of a deleted topic know its stopped groups, and it may be made again elsewhere.
 
 // openEarly has a broker asked for such consumers, which are owed the messages from a time in ms on at most.
 func (p *peer) openEarly(since int64) { p.early = min(cmp.Or(p.early, since), since) }
@@ -25,6 +26,9 @@ func (svc *Service) askForEarly(topicCame, periodic bool) (failure error) {
 			continue
 		}
 		theirs, err := svc.readersOn(bestAddr(p.data), &insight.ReadersHeader{Early: true})
+		if err == nil {
+			err = svc.awaitFormer(bestAddr(p.data), theirs.Former, p.early)
+		}
 		if p.silent = err != nil; p.silent {
 			failure = fmt.Errorf("%s: %w", name, err)
 			continue
@@ -33,6 +37,24 @@ func (svc *Service) askForEarly(topicCame, periodic bool) (failure error) {
 		p.early = 0
 	}
 	return failure
+}
+
+// awaitFormer owes all messages of the topics that began here from a time in ms on to the groups of their deleted namesakes.
+func (svc *Service) awaitFormer(addr string, former []insight.Reader, earliest int64) error {
+	var list []stale.Subscriber
+	var groups []string
+	for _, r := range former {
+		if svc.isOrdinary(r.Topic) && svc.o.Writable(r.Topic) == nil && !insight.IsOwnGroup(r.Group) &&
+			len(svc.o.Offsets.Offsets(r.Group, r.Topic)) == 0 && !svc.o.Stale.Consumed(r.Group, r.Topic) &&
+			svc.firstStoreTime(r.Topic) >= earliest {
+			list, groups = append(list, stale.Subscriber{Group: r.Group, Topic: r.Topic}), append(groups, r.Group)
+		}
+	}
+	if len(list) > 0 && !svc.o.Self.IsSlave() {
+		svc.o.Stale.OweAll(list)
+		svc.o.Stale.Save()
+	}
+	return svc.createGroupsOf(addr, groups)
 }
 
 // adoptEarly does what the heartbeats of some consumers would have done here, unless this broker knows them.

@@ -134,9 +134,11 @@ func (p *topicProcessor) groups(r *rpc.Request, h *codec.TopicRequestHeader) res
 func (p *topicProcessor) readers(r *rpc.Request, h *insight.ReadersHeader) response {
 	caller := p.guard.caller(r)
 	if h.Early {
-		return standardJSON(insight.Readers{Early: slices.DeleteFunc(p.consume.EarlyReaders(), func(e insight.EarlyReader) bool {
+		hides := func(e insight.Reader) bool {
 			return h.Topic != "" && e.Topic != h.Topic || caller.Group(e.Group, reqtable.Get) != nil
-		})}, nil)
+		}
+		return standardJSON(insight.Readers{Former: slices.DeleteFunc(p.consume.FormerReaders(), hides),
+			Early: slices.DeleteFunc(p.consume.EarlyReaders(), func(e insight.EarlyReader) bool { return hides(e.Reader) })}, nil)
 	}
 	all, hidden := p.consume.ListReaders(h.Topic), map[string]bool{}
 	for i, reader := range all.List {

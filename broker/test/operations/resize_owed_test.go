@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	. "skylark/broker/internal/brokertest"
@@ -95,4 +96,36 @@ func TestStoppedGroupHasLagInATopicThatWasMadeAgain(t *testing.T) {
 		f.a.CreateGroup("away", nil)
 		require.Zero(f, f.a.LagOf("away"), "a namesake may read other topics")
 	})
+}
+
+func TestStoppedGroupBeginsATopicThatWasMadeAgainOnAnotherBroker(t *testing.T) {
+	for name, again := range map[string]func(*fleet){
+		"only there":  func(f *fleet) { f.b.CreateTopic("T", 2, 6) },
+		"there first": func(f *fleet) { f.b.CreateTopic("T", 2, 6); Elapse(time.Second); f.a.CreateTopic("T", 2, 6) },
+		"there last":  func(f *fleet) { f.a.CreateTopic("T", 2, 6); Elapse(time.Second); f.b.CreateTopic("T", 2, 6) },
+		"in an outage": func(f *fleet) {
+			f.a.HangUpAndStop()
+			f.b.CreateTopic("T", 2, 6)
+			Elapse(15 * time.Second)
+			f.a = Start(f, f.a.Setup)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			twoBrokers(t, "initPopOffsetByCheckMsgInMem=false\n", func(f *fleet) {
+				f.beginOnA("pulls", "pops", "deleted")
+				f.must("topic delete", "topic=T")
+				f.must("group delete", "group=deleted")
+				again(f)
+				Elapse(15 * time.Second)
+				f.b.SendN("T", 1, 3)
+				f.later()
+				Elapse(2 * time.Minute)
+				assert.EqualValues(f, 3, f.b.LagOf("pulls"))
+				assert.Equal(f, []string{"m0", "m1", "m2"}, beginPulling(f, "pulls", 1, true))
+				assert.Equal(f, []string{"m0", "m1", "m2"}, beginPopping(f, "pops", 1))
+				require.Nil(f, f.b.Groups.Get("deleted"))
+				require.Empty(f, beginPulling(f, "g", 1, true), "it has never read the topic")
+			})
+		})
+	}
 }

@@ -3,7 +3,7 @@ package insight
 // ReadersHeader is the header of SKYLARK_LIST_READERS. Without a topic, it asks for all.
 type ReadersHeader struct {
 	Topic string `ext:"topic"`
-	// Early asks for nothing but Readers.Early.
+	// Early asks for nothing but Readers.Early and Readers.Former.
 	Early bool `ext:"early"`
 }
 
@@ -23,6 +23,8 @@ type Readers struct {
 	Starting bool `json:"starting,omitempty"`
 	// Early are the broadcasting consumers that have subscribed to a topic while the broker did not have it.
 	Early []EarlyReader `json:"early,omitempty"`
+	// Former are the clustering groups that had offsets in a deleted topic, and have yet to pass them in a new one.
+	Former []Reader `json:"former,omitempty"`
 }
 
 // EarlyReader is a Reader with the time in ms of its first heartbeat.
