@@ -19,7 +19,7 @@ type RetireArgs struct {
 	Undo    bool     `json:"undo" help:"accept sends again; messages that were moved to other brokers stay there"`
 	Abandon []string `json:"abandon" help:"groups, topics and offline clients (GROUP/CLIENT) to give up; * is a wildcard"`
 	Force   bool     `json:"force" help:"refuse sends after the grace time, even if producers are still sending"`
-	Grace   string   `json:"grace" default:"33s" help:"time for producers to refresh their routes"`
+	Grace   string   `json:"grace" default:"55s" help:"time for producers to refresh their routes"`
 	Wait    string   `json:"wait" default:"1h" help:"how long to wait for each step"`
 }
 

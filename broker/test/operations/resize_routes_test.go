@@ -28,3 +28,10 @@ func TestShrinkRefusesNoProducerThatHasTheOldRoute(t *testing.T) {
 		require.EqualValues(f, 1, f.a.Topics.Get("T").Config.ReadQueueNums)
 	})
 }
+
+func TestRetireRefusesNoProducerThatHasTheOldRoute(t *testing.T) {
+	threeMessages(t, func(f *fleet) {
+		f.fails("broker retire", "name=broker-a wait=50s", "refreshing their routes")
+		f.a.MustSend("T", 1, "", "x")
+	})
+}

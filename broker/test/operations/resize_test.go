@@ -300,7 +300,7 @@ func TestRetireWaitsAndNamesWhatIsLeft(t *testing.T) {
 		first := LogOffset(f.T, f.a.MustSend("T", 0, "", "with an old route"))
 		f.a.MustSend("T", 0, TimedProps("soon", 10*time.Second), "soon")
 		half := f.a.SendHalf("T", "p", "committed", codec.PropTimerDelaySec, "60")
-		const retire = "name=broker-a wait=1s "
+		const retire = "name=broker-a grace=33s wait=1s "
 		f.fails("broker retire", retire, "sends to T still come")
 		f.fails("broker retire", retire+"force=true", "away (unread, group offline: 1)", "open transactions: 1", "T (delayed: 1)")
 		f.a.MustEnd(half, codec.SysFlagTransactionCommit)
