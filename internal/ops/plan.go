@@ -26,6 +26,8 @@ type Plan struct {
 	Question string `json:"question,omitempty"`
 	// Waiting, if not nil, is told what a long step waits for.
 	Waiting func(reason string) `json:"-"`
+
+	shrinks []*shrink // those that drain
 }
 
 // Status is how far a step has come.

@@ -29,6 +29,8 @@ type shrink struct {
 	waitLimit time.Duration
 	// grace is how long producers may still send to the queues. Once those are gone, their sends fail without a retry.
 	grace time.Duration
+	// closed is when the queues left the producers' routes.
+	closed time.Time
 }
 
 // unread is what the groups have left in the queues that go.
@@ -87,6 +89,7 @@ func (sh *shrink) plan(ctx context.Context, p *Plan, action string, drain bool) 
 	if left.messages > 0 {
 		action = sh.s.textf("%s; first drains %s", action, left.phrase())
 	}
+	p.shrinks = append(p.shrinks, sh)
 	p.add(sh.broker.String(), action, func(ctx context.Context) (string, error) { return "", sh.run(ctx, p) })
 	return nil
 }
@@ -271,26 +274,43 @@ func (sh *shrink) update(ctx context.Context, h codec.CreateTopicRequestHeader) 
 	return err
 }
 
+// draining is the topic while the queues are read, but in no producer's route.
+func (sh *shrink) draining() codec.CreateTopicRequestHeader {
+	h := sh.before
+	h.WriteQueueNums = min(sh.before.WriteQueueNums, sh.after.ReadQueueNums)
+	h.Perm |= sh.after.Perm & codec.PermRead
+	return h
+}
+
+func (sh *shrink) close(ctx context.Context) error {
+	err := sh.update(ctx, sh.draining())
+	if err == nil && sh.closed.IsZero() {
+		sh.closed = time.Now()
+	}
+	return err
+}
+
 // run first takes the queues from the producers. A broker accepts sends to any queue that is read, so a producer with an old
 // route can still add a message. The queues then come back until that is consumed too.
 func (sh *shrink) run(ctx context.Context, p *Plan) error {
-	draining := sh.before
-	draining.WriteQueueNums = min(sh.before.WriteQueueNums, sh.after.ReadQueueNums)
-	draining.Perm |= sh.after.Perm & codec.PermRead
-	removed := draining
+	draining, removed := sh.draining(), sh.draining()
 	removed.ReadQueueNums = sh.after.ReadQueueNums
-	if err := sh.update(ctx, draining); err != nil {
+	if err := sh.close(ctx); err != nil {
 		return err
 	}
 	const maxTries = 10
-	closed := time.Now()
 	for range maxTries {
 		drained, err := sh.awaitDrained(ctx, p)
 		if err != nil {
 			return err
 		}
-		if rest := sh.grace - time.Since(closed); rest > 0 && slices.Max(drained) > 0 { // else nobody has ever sent to them
-			if p.waitsFor(errGrace.Error()); !Wait(ctx, rest) {
+		if time.Since(sh.closed) < sh.grace && slices.Max(drained) > 0 { // else nobody has ever sent to them
+			for _, later := range p.shrinks[slices.Index(p.shrinks, sh)+1:] {
+				if later.closed.IsZero() {
+					_ = later.close(ctx) // its grace passes meanwhile; its own step repeats this, and reports a failure
+				}
+			}
+			if p.waitsFor(errGrace.Error()); !Wait(ctx, sh.grace-time.Since(sh.closed)) {
 				return ctx.Err()
 			}
 			continue

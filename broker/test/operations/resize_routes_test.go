@@ -35,3 +35,16 @@ func TestRetireRefusesNoProducerThatHasTheOldRoute(t *testing.T) {
 		f.a.MustSend("T", 1, "", "x")
 	})
 }
+
+func TestShrinkGivesTheProducersOfAllBrokersOneGrace(t *testing.T) {
+	threeMessages(t, func(f *fleet) {
+		f.b.MustSend("T", 1, "", "x")
+		Elapse(time.Second)
+		f.a.Commit("g", "T", 1, 3)
+		f.b.Commit("g", "T", 1, 1)
+		began := time.Now()
+		f.must("topic update", "topic=T queues=1")
+		require.InDelta(f, 57, time.Since(began).Seconds(), 2)
+		require.EqualValues(f, 1, f.b.Topics.Get("T").Config.ReadQueueNums)
+	})
+}
