@@ -218,8 +218,8 @@ func (sh *shrink) lagOfBroadcasters(ctx context.Context, g *broadcastGroup, drai
 
 // filledQueues returns the queues that go and have messages, and the ends of all that go.
 func (sh *shrink) filledQueues(ctx context.Context) (queues []Queue, ends []int64, _ error) {
-	ends, err := sh.ends(ctx)
-	firsts, unknown := sh.bounds(ctx, codec.ReqGetMinOffset)
+	ends, err := sh.bounds(ctx, codec.ReqGetMaxOffset, false)
+	firsts, unknown := sh.bounds(ctx, codec.ReqGetMinOffset, false)
 	if err = cmp.Or(err, unknown); err != nil {
 		return nil, nil, err
 	}
@@ -232,15 +232,14 @@ func (sh *shrink) filledQueues(ctx context.Context) (queues []Queue, ends []int6
 	return queues, ends, nil
 }
 
-func (sh *shrink) ends(ctx context.Context) ([]int64, error) {
-	return sh.bounds(ctx, codec.ReqGetMaxOffset)
-}
-
 // bounds returns one end of each queue that goes. It asks for each, because a broker lists only the queues that a topic has.
-func (sh *shrink) bounds(ctx context.Context, code int) (ends []int64, _ error) {
+func (sh *shrink) bounds(ctx context.Context, code int, appended bool) (ends []int64, _ error) {
 	for id := sh.after.ReadQueueNums; id < sh.before.ReadQueueNums; id++ {
 		req := Request(code, &codec.TopicRequestHeader{TopicHeader: physical, Topic: sh.after.Topic})
 		req.SetInt("queueId", int64(id))
+		if appended {
+			req.SetBool(insight.Appended, true)
+		}
 		resp, err := sh.s.Call(ctx, sh.broker, req)
 		if err != nil {
 			return nil, err
@@ -318,7 +317,7 @@ func (sh *shrink) run(ctx context.Context, p *Plan) error {
 		final := context.WithoutCancel(ctx) // an interruption must not hide a message
 		err = sh.update(final, removed)
 		Wait(final, lookInterval) // for the sends that were admitted
-		ends, unknown := sh.ends(final)
+		ends, unknown := sh.bounds(final, codec.ReqGetMaxOffset, true)
 		if err = errors.Join(err, unknown); err == nil && slices.Equal(ends, drained) {
 			return sh.update(final, sh.after)
 		}

@@ -24,6 +24,11 @@ func (svc *Service) MaxOffset(topic string, queueID int32) codec.QueueOffset {
 	return svc.o.Store.MaxOffset(topic, queueID)
 }
 
+// NextOffset is MaxOffset with the messages that cannot be consumed yet.
+func (svc *Service) NextOffset(topic string, queueID int32) codec.QueueOffset {
+	return svc.o.Store.NextOffset(topic, queueID)
+}
+
 // SearchOffset returns the offset of the first message at or after a time, or with upper the last one at or before it.
 func (svc *Service) SearchOffset(topic string, queueID int32, timestamp int64, upper bool) (codec.QueueOffset, error) {
 	boundary := store.BoundaryLower

@@ -14,6 +14,7 @@ import (
 	"skylark/broker/statictopic"
 	"skylark/codec"
 	"skylark/internal/protocol"
+	"skylark/internal/shared/insight"
 	"skylark/reactor/rpc"
 )
 
@@ -100,6 +101,9 @@ func (p *queryProcessor) answering(r *rpc.Request, topic string, id int32) func(
 }
 
 func (p *queryProcessor) maxOffset(r *rpc.Request, h *codec.GetMaxOffsetRequestHeader) response {
+	if r.Cmd.Lookup(insight.Appended) != nil {
+		return offsetResult(p.manage.NextOffset(h.Topic, h.QueueID), nil)
+	}
 	answer, c, id := p.answering(r, h.Topic, h.QueueID), peerOf(r), h.QueueID
 	if resp, ok := p.static.serve(r, &h.TopicHeader, h.Topic, h.QueueID, func(q *statictopic.Queue) response {
 		end, err := p.static.MaxOffset(q)

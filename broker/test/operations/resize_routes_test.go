@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	. "skylark/broker/internal/brokertest"
+	"skylark/internal/testkit/errorfs"
 )
 
 // A proxy keeps a route for 20 s, and its client for 30 s more. The consumer keeps up, so it does not hold the queue.
@@ -46,5 +47,27 @@ func TestShrinkGivesTheProducersOfAllBrokersOneGrace(t *testing.T) {
 		f.must("topic update", "topic=T queues=1")
 		require.InDelta(f, 57, time.Since(began).Seconds(), 2)
 		require.EqualValues(f, 1, f.b.Topics.Get("T").Config.ReadQueueNums)
+	})
+}
+
+// The send is in the log before the queue goes, but consumers see it only once the disk has it.
+func TestShrinkKeepsAQueueWhoseLastMessageIsNotShownYet(t *testing.T) {
+	twoBrokers(t, "flushDiskType=SYNC_FLUSH\n", func(f *fleet) {
+		disk := NewDisk(errorfs.OpMsync)
+		f.a.Setup.FS = disk
+		f.a = f.a.Restart()
+		f.a.CreateTopic("T", 2, 6)
+		f.a.CreateGroup("g", nil)
+		f.a.MustSend("T", 1, "", "read")
+		f.a.Commit("g", "T", 1, 1)
+		Elapse(time.Minute)
+		release := disk.Stall(f)
+		sent := f.a.Begin(SendRequest("T", 1, "", []byte("late")))
+		Elapse(time.Second)
+		require.EqualValues(f, 1, f.a.Store().MaxOffset("T", 1))
+		time.AfterFunc(2*time.Second, release)
+		f.fails("topic update", shrinkToOne+" grace=0s", "(g: 1)")
+		Permitted(f, Await(f.T, sent))
+		require.EqualValues(f, 2, f.a.Topics.Get("T").Config.ReadQueueNums)
 	})
 }

@@ -88,6 +88,9 @@ type PulledQueue struct {
 // subscribing or committing. The response has the field HiddenReaders if the caller may not see some of them.
 const WithReaders, HiddenReaders = "skylarkWithReaders", "skylarkHiddenReaders"
 
+// Appended is a field of GET_MAX_OFFSET. A master then also counts the messages that wait for its disk or its replicas.
+const Appended = "skylarkAppended"
+
 // Owed is a field of QUERY_TOPIC_CONSUME_BY_WHO. It asks instead for the groups that are owed all messages of a static
 // topic, because their offsets may have been lost with a broker. A broker that knows the field answers with an OwedGroups.
 const Owed = "skylarkOwed"
