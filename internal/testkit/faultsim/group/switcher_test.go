@@ -45,12 +45,15 @@ type switcher struct {
 	leftBefore bool
 	// lateCommit means that a commit may still be under way, and take the group back.
 	lateCommit bool
+	// uncommitted has the topics whose last commit failed. A real client commits every few seconds, with messages or without.
+	uncommitted map[string]bool
 }
 
 // newSwitcher has its own random numbers, so a seed's other choices do not depend on it.
 func newSwitcher(r *rig, master *machine) *switcher {
 	s := &switcher{rig: r, session: r.newSeededSession(r.clients, "switcher", r.credentials(), r.seed), owed: map[string]bool{},
-		confirmed: map[codec.PhyOffset]bool{}, processed: map[string]bool{}, settled: map[string]bool{}}
+		confirmed: map[codec.PhyOffset]bool{}, processed: map[string]bool{}, settled: map[string]bool{},
+		uncommitted: map[string]bool{}}
 	r.must(master, putTopic(switchingPops.topic, 1))
 	r.must(master, putGroup(switchingPops.group, 2))
 	r.must(master, commit(switchingPops.group, slot{topic: switchingPops.topic}))
@@ -150,11 +153,14 @@ func (s *switcher) pull(name string, failing int) {
 	if s.next[name] != from.offset {
 		s.leftBefore = s.kind == litePulling && s.next[name] == from.offset-1
 	}
-	if len(got) == 0 {
+	to := from
+	if len(got) > 0 {
+		to.offset = got[len(got)-1].at.offset + 1
+	} else if !s.uncommitted[name] || s.leftBefore || answer == nil || answer.Code != codec.RespPullNotFound {
 		return
 	}
-	to := slot{name, 0, got[len(got)-1].at.offset + 1}
 	answer = s.call(commit(switchingPops.group, to), fmt.Sprint("commit ", to))
+	s.uncommitted[name] = !succeeded(answer)
 	if s.lateCommit = s.lateCommit || answer == nil; !succeeded(answer) {
 		delete(s.next, name) // it begins again at the group's offset
 	}
