@@ -46,23 +46,15 @@ type owedIndex struct {
 	topics  map[string][]string
 }
 
-// OwedTopics returns the topics that a group does not begin at the end: it is awaited there, or has consumed a deleted topic
-// of that name. The result is read-only. The first call after a change walks the whole table.
+// OwedTopics returns a group's part of Owed, which is read-only. The first call after a change walks the whole table.
 func (t *Table) OwedTopics(group string) []string {
 	index, changes := t.owed.Load(), t.owedChanges.Load()
 	if index != nil && index.changes == changes {
 		return index.topics[group]
 	}
 	topics := map[string][]string{}
-	for name, entry := range t.topics.All() {
-		if s, ok := awaitedIn(name); ok {
-			topics[s.Group] = append(topics[s.Group], s.Topic)
-		}
-		entry.mu.Lock()
-		for g := range entry.d.Groups {
-			topics[g] = append(topics[g], name)
-		}
-		entry.mu.Unlock()
+	for s := range t.Owed {
+		topics[s.Group] = append(topics[s.Group], s.Topic)
 	}
 	t.owed.Store(&owedIndex{changes, topics})
 	return topics[group]
@@ -78,8 +70,7 @@ func awaitedIn(name string) (s Subscriber, ok bool) {
 // messages: those that are awaited, and those that consumed a deleted topic of that name. One may come twice.
 func (t *Table) Owed(yield func(Subscriber, int64) bool) {
 	for name, entry := range t.topics.All() {
-		rest, awaited := strings.CutPrefix(name, awaitedPrefix)
-		if group, topic, _ := strings.Cut(rest, " "); awaited && !yield(Subscriber{group, topic}, entry.Millis()) {
+		if s, ok := awaitedIn(name); ok && !yield(s, entry.Millis()) {
 			return
 		}
 		entry.mu.Lock()
