@@ -15,6 +15,9 @@ const expiryBatch = 32
 // maxDeletions bounds the deletions that the store remembers, because slaves fetch them in one frame.
 const maxDeletions = 40_000
 
+// maxKeepers is the number of callers of Keep that do not wait for each other. It exceeds the workers of all mirrors.
+const maxKeepers = 1024
+
 // Tick expires subscriptions and lite topics when their intervals are over. Its calls must not overlap.
 func (svc *Service) Tick(stop <-chan struct{}) {
 	c, now := svc.o.Config.Broker(), clock.Steady(svc.o.Clock)
@@ -94,12 +97,14 @@ func (svc *Service) expireTopics(stop <-chan struct{}) {
 
 // Keep lets no lite topic expire until release is called. An offset that is set during an expiry could outlive its queue.
 func (svc *Service) Keep() (release func()) {
-	svc.deleting.Lock()
-	return svc.deleting.Unlock
+	svc.keepers <- struct{}{}
+	return func() { <-svc.keepers }
 }
 
 func (svc *Service) expire(candidates []string) error {
-	defer svc.Keep()()
+	for range maxKeepers { // only Tick takes more than one place
+		defer svc.Keep()()
+	}
 	svc.expiring.Store(&candidates)
 	defer func() {
 		svc.expiring.Store(nil)

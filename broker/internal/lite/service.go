@@ -22,7 +22,6 @@ import (
 	"skylark/codec"
 	"skylark/config"
 	"skylark/internal/clock"
-	"skylark/internal/slowlock"
 	"skylark/internal/tablelog"
 	"skylark/internal/vfs"
 	"skylark/reactor"
@@ -80,7 +79,7 @@ type Store interface {
 type Service struct {
 	o        Options
 	expiring atomic.Pointer[[]string] // the queues that are being deleted
-	deleting slowlock.Mutex           // is held while they are
+	keepers  chan struct{}            // a semaphore that is full while they are
 	// When Tick last looked, in steady ms.
 	subscriptionsChecked, topicsChecked int64
 	wasSlave                            bool
@@ -95,7 +94,8 @@ type Service struct {
 
 // New returns a Service.
 func New(o Options) *Service {
-	return &Service{o: o, subscribers: map[clientKey]*subscriber{}, listeners: map[string]map[*subscriber]bool{}}
+	return &Service{o: o, subscribers: map[clientKey]*subscriber{}, listeners: map[string]map[*subscriber]bool{},
+		keepers: make(chan struct{}, maxKeepers)}
 }
 
 func (svc *Service) checkEnabled() error {

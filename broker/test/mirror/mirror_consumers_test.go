@@ -255,3 +255,14 @@ func TestAwaitedGroupBeginsAtTheSameMessageAtTheTarget(t *testing.T) {
 		require.Equal(t, []string{"m0", "m1"}, PopTexts(got))
 	})
 }
+
+// A slow read or reset holds the same.
+func TestKeptLiteTopicsStillTakeCopies(t *testing.T) {
+	TwoSites(t, liteConf, func(t *testing.T, source, target *Site) {
+		queue := mirrorReadLiteTopic(source, target)
+		defer target.Receive.Lite().Keep()()
+		sendLite(source, "next")
+		Elapse(SettleTime)
+		require.Equal(t, []string{"read", "next"}, Texts(target.All(queue, 0)))
+	})
+}
