@@ -103,13 +103,8 @@ func (r *runner) followOwed(s *survey) {
 	o, rec := &r.svc.o, r.record()
 	for name, groups := range s.catalog.mirrors.Owed {
 		for group, since := range groups {
-			who := stale.Subscriber{Group: group, Topic: name}
-			switch known := o.Stale.AwaitedSince(who); {
-			case !rec.topics[name].exact(), known != 0 && known <= since, len(o.Offsets.Offsets(group, name)) > 0:
-			case since == stale.Always:
-				o.Stale.OweAll([]stale.Subscriber{who})
-			default:
-				o.Stale.Await(since, []stale.Subscriber{who})
+			if rec.topics[name].exact() && len(o.Offsets.Offsets(group, name)) == 0 {
+				o.Stale.Owe(since, stale.Subscriber{Group: group, Topic: name})
 			}
 		}
 	}
@@ -265,7 +260,7 @@ func (r *runner) dropOffsets(s *survey) (err error) {
 		}
 	}
 	for who, since := range owed {
-		o.Stale.Await(since, []stale.Subscriber{who})
+		o.Stale.Owe(since, who)
 	}
 	o.Stale.Save()
 	return err

@@ -90,6 +90,13 @@ func (t *Table) Await(since int64, list []Subscriber) { t.await(since, list, fal
 // OweAll sets the result of AwaitedSince to Always.
 func (t *Table) OweAll(list []Subscriber) { t.await(Always, list, true) }
 
+// Owe sets the result of AwaitedSince, unless that is earlier.
+func (t *Table) Owe(since int64, s Subscriber) {
+	if known := t.AwaitedSince(s); known == 0 || since < known {
+		t.await(since, []Subscriber{s}, true)
+	}
+}
+
 func (t *Table) await(since int64, list []Subscriber, replace bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

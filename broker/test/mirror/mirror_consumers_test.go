@@ -266,3 +266,23 @@ func TestKeptLiteTopicsStillTakeCopies(t *testing.T) {
 		require.Equal(t, []string{"read", "next"}, Texts(target.All(queue, 0)))
 	})
 }
+
+func TestGroupThatLosesItsOffsetsInTurnIsOwedFromTheEarliest(t *testing.T) {
+	TwoSites(t, "initPopOffsetByCheckMsgInMem=false\n", func(t *testing.T, source, target *Site) {
+		for _, text := range []string{"read", "a", "b"} {
+			source.MustSend("T", 0, "", text)
+			Elapse(time.Second)
+		}
+		source.MustSend("T", 1, "", "later")
+		source.Commit("g", "T", 0, 1)
+		source.Commit("g", "T", 1, 1)
+		target.Mirror(source.Creation())
+		for _, id := range []int32{1, 0} {
+			source.Offsets.Clear("g", "T", id)
+			Elapse(SettleTime)
+		}
+		target.Mirror(promotion)
+		got, _ := PopAnswer(t, target.PopAs("g", "T", func(h *codec.PopMessageRequestHeader) { h.InitMode = 1 }))
+		require.Subset(t, PopTexts(got), []string{"a", "b"})
+	})
+}
