@@ -2,7 +2,6 @@ package mirror
 
 import (
 	"cmp"
-	"errors"
 	"maps"
 	"reflect"
 	"slices"
@@ -243,8 +242,9 @@ func (r *runner) applyOffsets(s *survey) error {
 
 // dropOffsets removes the offsets that a group has lost at the source, as when it was deleted and created again between two
 // surveys. A failover there can cause that too, so a consumer that would begin at the end is owed what it had not read.
-func (r *runner) dropOffsets(s *survey) (err error) {
+func (r *runner) dropOffsets(s *survey) error {
 	o, rec, owed := &r.svc.o, r.record(), map[stale.Subscriber]int64{}
+	var lost []groupQueue
 	for k := range r.theirs {
 		t, key := rec.topics[k.topic], offsetKey(k.topic, k.group)
 		_, has := s.offsets[key][k.id]
@@ -255,14 +255,23 @@ func (r *runner) dropOffsets(s *survey) (err error) {
 		if own, ok := o.Offsets.Query(k.group, k.topic, k.id); ok && t.exact() && own == r.written[k] {
 			who, since := stale.Subscriber{Group: k.group, Topic: k.topic}, o.Store.StoreTimeOf(k.topic, k.id, own-1)
 			owed[who] = max(min(since, cmp.Or(owed[who], since)), stale.Always)
-			err = errors.Join(err, r.setOffset(k, -1))
-			delete(r.written, k)
+			lost = append(lost, k)
 		}
+	}
+	if len(lost) == 0 {
+		return nil
 	}
 	for who, since := range owed {
 		o.Stale.Owe(since, who)
 	}
 	o.Stale.Save()
+	err := o.Commit() // no crash or failover may leave a group with neither
+	for _, k := range lost {
+		if own, _ := o.Offsets.Query(k.group, k.topic, k.id); err == nil && own == r.written[k] {
+			err = r.setOffset(k, -1)
+			delete(r.written, k)
+		}
+	}
 	return err
 }
 

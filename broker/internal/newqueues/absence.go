@@ -146,13 +146,15 @@ func (svc *Service) awaitGroupsOf(addr string, since int64) error {
 	return cmp.Or(svc.oweBroadcastersOf(addr, "", since), svc.createGroupsOf(addr, groups))
 }
 
-// hasArrived reports whether no queue is left in which a group lacks an offset. A hidden queue may return.
+// hasArrived reports whether no queue is left in which a group lacks an offset. A hidden queue may return, and a mirror
+// may be about to remove the offsets.
 func (svc *Service) hasArrived(s stale.Subscriber) bool {
 	t := svc.o.Topics.Get(s.Topic)
 	if t == nil {
 		return s != stale.Everyone
 	}
-	return !svc.lacksOffset(s, append(Range(0, t.Config.ReadQueueNums), svc.o.Store.Queues(s.Topic)...))
+	return svc.o.Writable(s.Topic) == nil &&
+		!svc.lacksOffset(s, append(Range(0, t.Config.ReadQueueNums), svc.o.Store.Queues(s.Topic)...))
 }
 
 func (svc *Service) lacksOffset(s stale.Subscriber, ids []int32) bool {

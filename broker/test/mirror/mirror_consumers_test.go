@@ -286,3 +286,26 @@ func TestGroupThatLosesItsOffsetsInTurnIsOwedFromTheEarliest(t *testing.T) {
 		require.Subset(t, PopTexts(got), []string{"a", "b"})
 	})
 }
+
+// A crash in between would leave a consumer with neither, and it would begin at the end.
+func TestGroupIsOwedItsMessagesBeforeItLosesItsOffsets(t *testing.T) {
+	TwoSites(t, "", func(t *testing.T, source, target *Site) {
+		var armed, hadOffset atomic.Bool
+		target.Setup.FS = errorfs.Wrap(target.Setup.FS, &errorfs.Rule{Ops: errorfs.OpSync, Path: "*/config/staleOffsets*",
+			Hook: func(errorfs.Op) error {
+				if armed.Swap(false) {
+					hadOffset.Store(len(target.Offsets.Offsets("g", "T")) > 0)
+				}
+				return nil
+			}})
+		target.Instance = target.Restart()
+		source.SendN("T", 0, 4)
+		source.Commit("g", "T", 0, 2)
+		target.Mirror(source.Creation())
+		armed.Store(true)
+		source.Offsets.DeleteGroup("g")
+		Elapse(SettleTime)
+		require.Empty(t, target.Offsets.Offsets("g", "T"))
+		require.True(t, hadOffset.Load())
+	})
+}
