@@ -148,7 +148,7 @@ func (svc *Service) offsetsIn(topic string, t topicState) map[string]map[int32]c
 }
 
 // inheritOffsets takes the offsets here for the mirror's, so that a consumer's next commit shows. In a promoted topic, so
-// does an earlier reset to before the source's offset at the promotion.
+// does an earlier reset to before the offset that the mirror last set.
 func (r *runner) inheritOffsets() {
 	rec := r.record()
 	for key, queues := range r.svc.o.Offsets.Wrapper().OffsetTable {
@@ -160,11 +160,11 @@ func (r *runner) inheritOffsets() {
 		for id, at := range queues {
 			k := groupQueue{queueKey{name, id}, group}
 			r.written[k] = at
-			if theirs, ok := t.Offsets[group][id]; !t.exact() {
-				r.written[k] = max(at, theirs)
-			} else if ok {
-				r.theirs[k] = theirs
-			} else if rec.Covered == nil { // an earlier release stored none
+			if theirs, ok := t.Offsets[group][id]; ok {
+				if r.theirs[k] = theirs; !t.exact() {
+					r.written[k] = max(at, theirs)
+				}
+			} else if rec.Covered == nil && t.exact() { // an earlier release stored none
 				r.theirs[k] = at
 			}
 		}
@@ -229,6 +229,9 @@ func (r *runner) applyOffsets(s *survey) error {
 		if err != nil || at == own || at < own && !reset && t.exact() || now != own {
 			return err
 		}
+		if !t.exact() {
+			r.theirs[k] = at
+		}
 		return r.commit(k, at)
 	})
 	if err == nil && !r.record().referral.Moving() {
@@ -280,7 +283,8 @@ func (r *runner) saveOffsets() error {
 	rec, byTopic := r.record(), map[string]map[string]map[int32]codec.QueueOffset{}
 	for k, at := range r.theirs {
 		// An offset can outlast its group, which may come back and be reset.
-		if _, kept := r.svc.o.Offsets.Query(k.group, k.topic, k.id); !kept || !rec.topics[k.topic].exact() {
+		_, kept := r.svc.o.Offsets.Query(k.group, k.topic, k.id)
+		if t, known := rec.topics[k.topic]; !kept || !known || !t.ordinary() || !t.copies() {
 			delete(r.theirs, k)
 			continue
 		}

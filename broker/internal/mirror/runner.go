@@ -73,7 +73,7 @@ type runner struct {
 	pops                    popTracker
 	written                 map[groupQueue]codec.QueueOffset
 	heldBack                map[string]bool                  // topics in which an offset could not follow the last time
-	theirs                  map[groupQueue]codec.QueueOffset // the last that were read of the source
+	theirs                  map[groupQueue]codec.QueueOffset // the last that were read of the source; see topicState.Offsets
 	liteOffsets             map[string]codec.QueueOffset     // likewise, by the keys of an offsetTable
 	compared                map[string]comparedGroup
 	topicVersion            body.DataVersion

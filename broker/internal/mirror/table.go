@@ -65,7 +65,8 @@ type topicState struct {
 	Lite bool `json:"lite,omitempty"`
 	// Inherited are the keys of the attributes that came from the source.
 	Inherited []string `json:"inherited,omitempty"`
-	// Offsets are those that the source's groups had a short while ago, or at the promotion. A lower one means a reset.
+	// Offsets are those that the source's groups had a short while ago. After the promotion they count as the queues
+	// here do. A lower one means a reset.
 	Offsets map[string]map[int32]codec.QueueOffset `json:"offsets,omitempty"`
 	// Adopted, for the source's half messages, is where the first that was adopted stands in this broker's half queue.
 	Adopted *codec.QueueOffset `json:"adopted,omitempty"`

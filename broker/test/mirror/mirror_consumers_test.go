@@ -309,3 +309,19 @@ func TestGroupIsOwedItsMessagesBeforeItLosesItsOffsets(t *testing.T) {
 		require.True(t, hadOffset.Load())
 	})
 }
+
+func TestKillUndoesNoResetOfAGroupThatHasFollowedSinceThePromotion(t *testing.T) {
+	TwoSites(t, "", func(t *testing.T, source, target *Site) {
+		source.SendN("T", 0, 5)
+		source.Commit("g", "T", 0, 1)
+		target.Mirror(source.Creation())
+		target.Mirror(promotion)
+		source.Commit("g", "T", 0, 5)
+		Elapse(SettleTime)
+		require.Equal(t, 5, target.OffsetOf("T"))
+		resetTo(target, 2)
+		target.Instance = target.Kill()
+		Elapse(SettleTime)
+		require.Equal(t, 2, target.OffsetOf("T"))
+	})
+}
