@@ -142,7 +142,7 @@ func (r *runner) dropGroups(s *survey) error {
 		states[groupKey(r.name, name)] = nil
 		delete(r.compared, name)
 	}
-	return errors.Join(r.svc.table.applying(states)(), r.dropCompanions(s), r.dropOffsets(s))
+	return errors.Join(r.svc.table.applying(states)(), r.dropCompanions(s), r.dropOffsets(s), r.dropLiteOffsets(s))
 }
 
 // hasOnlyCopies reports whether this mirror has written every message of a topic.

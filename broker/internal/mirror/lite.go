@@ -108,18 +108,25 @@ func (r *runner) applyLiteOffsets(s *survey, stuck func(groupQueue) bool) error 
 	o, rec, seen := &r.svc.o, r.record(), map[string]codec.QueueOffset{}
 	var moved []string
 	for key, queues := range s.safe {
-		queue, group := splitLiteKey(key)
-		parent, _, lite := codec.SplitLiteQueue(queue)
-		if t := rec.topics[parent]; !lite || !t.Lite || !t.exact() || !isUserGroup(group) {
+		k, follows := rec.liteQueue(key)
+		if !follows {
 			continue
 		}
 		last, known := r.liteOffsets[key]
 		// A lite topic that has expired only here has lost its offsets, which must keep its new messages from expiring.
-		if _, kept := o.Offsets.Query(group, queue, 0); !known || !kept && o.Store.MaxOffset(queue, 0) > 0 {
+		if _, kept := o.Offsets.Query(k.group, k.topic, 0); !known || !kept && o.Store.MaxOffset(k.topic, 0) > 0 {
 			last = math.MaxInt64 // so that a lower offset counts as a reset
 		}
 		if seen[key] = last; last != queues[0] {
 			moved = append(moved, key)
+		}
+	}
+	for key := range r.liteOffsets {
+		if _, has := seen[key]; !has {
+			k, follows := rec.liteQueue(key)
+			if _, kept := o.Offsets.Query(k.group, k.topic, 0); kept && follows {
+				seen[key] = math.MaxInt64 // for dropLiteOffsets
+			}
 		}
 	}
 	r.liteOffsets = seen
@@ -146,6 +153,29 @@ func (r *runner) applyLiteOffsets(s *survey, stuck func(groupQueue) bool) error 
 		}
 	}
 	return nil
+}
+
+// dropLiteOffsets removes the offsets that a group has lost at the source. Its pops then begin at the first message.
+func (r *runner) dropLiteOffsets(s *survey) (err error) {
+	rec := r.record()
+	for key := range r.liteOffsets {
+		if len(s.offsets[key])+len(s.safe[key]) > 0 {
+			continue
+		}
+		if k, follows := rec.liteQueue(key); follows && s.catalog.groups[k.group] != nil {
+			err = errors.Join(err, r.setOffset(k, -1))
+			delete(r.liteOffsets, key)
+		}
+	}
+	return err
+}
+
+// liteQueue parses a key of an offsetTable. follows is true for a user's group in a lite topic that is not promoted.
+func (r *record) liteQueue(key string) (_ groupQueue, follows bool) {
+	queue, group := splitLiteKey(key)
+	parent, _, lite := codec.SplitLiteQueue(queue)
+	t := r.topics[parent]
+	return groupQueue{queueKey{queue, 0}, group}, lite && t.Lite && t.exact() && isUserGroup(group)
 }
 
 // placeLite moves a group behind the copy of the source's message m, or with nil to the beginning. Only a reset moves it

@@ -3,6 +3,7 @@ package mirror
 import (
 	"cmp"
 	"maps"
+	"math"
 	"reflect"
 	"slices"
 	"strings"
@@ -152,6 +153,9 @@ func (svc *Service) offsetsIn(topic string, t topicState) map[string]map[int32]c
 func (r *runner) inheritOffsets() {
 	rec := r.record()
 	for key, queues := range r.svc.o.Offsets.Wrapper().OffsetTable {
+		if _, follows := rec.liteQueue(key); follows {
+			r.liteOffsets[key] = math.MaxInt64
+		}
 		name, group, _ := strings.Cut(key, codec.TopicGroupSeparator)
 		t, known := rec.topics[name]
 		if !known || !t.ordinary() || !t.copies() {

@@ -104,7 +104,8 @@ func startRunner(svc *Service, name string, d definition) *runner {
 	r := &runner{svc: svc, definition: d, name: name, log: svc.o.Log.With("mirror", name), wake: make(chan struct{}, 1),
 		ready: make(chan *link, 2*maxQueues), links: map[queueKey]*link{}, progress: svc.record(name).progress,
 		written: map[groupQueue]codec.QueueOffset{}, theirs: map[groupQueue]codec.QueueOffset{},
-		compared: map[string]comparedGroup{}, removed: inheritRemoved(svc.record(name)),
+		liteOffsets: map[string]codec.QueueOffset{}, compared: map[string]comparedGroup{},
+		removed: inheritRemoved(svc.record(name)),
 		refused: map[string]error{}, promoting: map[string]time.Time{}, heard: svc.o.Clock.Millis(),
 		sawClosed: d.Retired, created: map[string]bool{}, heldFrom: map[int32]codec.QueueOffset{}}
 	r.ctx, r.cancel = context.WithCancel(svc.leading)

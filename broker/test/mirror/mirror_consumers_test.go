@@ -325,3 +325,22 @@ func TestKillUndoesNoResetOfAGroupThatHasFollowedSinceThePromotion(t *testing.T)
 		require.Equal(t, 2, target.OffsetOf("T"))
 	})
 }
+
+func TestLiteGroupThatIsCreatedAgainBeginsAnew(t *testing.T) {
+	for _, pauses := range []bool{false, true} {
+		TwoSites(t, liteConf, func(t *testing.T, source, target *Site) {
+			queue := mirrorReadLiteTopic(source, target)
+			require.Equal(t, 1, target.OffsetOf(queue))
+			if pauses {
+				target.Tell(insight.PauseMirror)
+			}
+			require.NoError(t, source.Manage.DeleteGroup("g", true))
+			source.CreateGroup("g", nil)
+			if pauses {
+				target.Tell(insight.ResumeMirror)
+			}
+			target.Mirror(promotion)
+			require.Empty(t, target.Offsets.GroupsOf(queue))
+		})
+	}
+}
