@@ -148,6 +148,7 @@ func (b *Broker) buildMirrors() (err error) {
 		Modes: b.modes, Horizons: b.horizons, Stale: b.stale, Commit: func() error { return b.cluster.Commit() },
 		DrainSends:  func() { b.produce.Drain() },
 		KeepLite:    b.lite.Keep,
+		UnbegunLite: b.lite.Unbegun,
 		Retirement:  func() (bool, map[int32][]insight.OffsetRange) { return b.retire.Outcome() },
 		Forked:      func(ends map[string]map[int32]codec.QueueOffset) { b.consume.NoteForks(ends) },
 		Moved:       func(ends map[string]map[int32]codec.QueueOffset, renamed bool) { b.consume.NoteMoves(ends, renamed) },

@@ -2,6 +2,7 @@ package lite
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 
 	"skylark/codec"
@@ -61,6 +62,24 @@ func (svc *Service) isLive(queue string, wildcards map[string][]string) bool {
 	}
 	svc.mu.Unlock()
 	return slices.ContainsFunc(groups, func(g string) bool { return svc.isBehind(g, queue) })
+}
+
+// Unbegun returns, by lite topic with messages, the groups that have subscribed to it and have no offset in it yet.
+func (svc *Service) Unbegun() map[string][]string {
+	all := map[string][]string{}
+	svc.mu.Lock()
+	for queue, subscribers := range svc.listeners {
+		for s := range subscribers {
+			if _, begun := svc.o.Offsets.Query(s.group, queue, 0); !begun && codec.IsLMQ(queue) {
+				all[queue] = append(all[queue], s.group)
+			}
+		}
+		svc.mu.Unlock() // so that no event loop waits for the whole table
+		svc.mu.Lock()
+	}
+	svc.mu.Unlock()
+	maps.DeleteFunc(all, func(queue string, _ []string) bool { return svc.o.Store.MaxOffset(queue, 0) <= 0 })
+	return all
 }
 
 // withoutLive takes the live queues out of a list.

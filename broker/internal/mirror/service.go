@@ -61,6 +61,8 @@ type Options struct {
 	DrainSends func()
 	// KeepLite is lite.Service.Keep.
 	KeepLite func() (release func())
+	// UnbegunLite is lite.Service.Unbegun.
+	UnbegunLite func() map[string][]string
 	// Forked hears where the queues ended when they were forced open for the clients of the source.
 	Forked func(ends map[string]map[int32]codec.QueueOffset)
 	// Moved hears the same before any promotion ends, and whether the source has another broker name.

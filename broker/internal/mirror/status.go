@@ -119,7 +119,7 @@ func (svc *Service) ListForMirror(h *insight.MirrorHeader) *insight.MirrorList {
 	}
 	list.Void, list.Purged = svc.table.view.Load().void, map[string]int64{}
 	list.Deleted, list.Shown = map[string]codec.PhyOffset{}, svc.o.Store.DispatchedWhere()
-	list.Stored, list.Owed = map[string]int32{}, svc.owed()
+	list.Stored, list.Owed, list.Unbegun = map[string]int32{}, svc.owed(), svc.o.UnbegunLite()
 	for _, t := range svc.o.Topics.All() {
 		listed := max(t.Config.ReadQueueNums, t.Config.WriteQueueNums)
 		if codec.IsDLQTopic(t.Name) { // an unreadable queue of any other topic stops the mirror

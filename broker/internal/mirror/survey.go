@@ -107,13 +107,21 @@ func (svc *Service) surveyInOneRole(ctx context.Context, src *source) (s *survey
 	if err := svc.awaitSource(ctx, src); err != nil {
 		return nil, err
 	}
-	if s.catalog, err = src.catalog(ctx); err == nil && len(s.catalog.mirrors.Passed) > 0 {
+	if s.catalog, err = src.catalog(ctx); err != nil {
+		return s, err
+	}
+	for queue, groups := range s.catalog.mirrors.Unbegun {
+		for _, group := range groups { // the offset keeps the lite topic from expiring here, as the subscription does there
+			s.offsets[offsetKey(queue, group)] = map[int32]codec.QueueOffset{0: 0}
+		}
+	}
+	if len(s.catalog.mirrors.Passed) > 0 {
 		s.progress.Passed, s.progress.PassedMillis = s.catalog.mirrors.Passed, svc.o.Clock.Millis()
 	}
-	if err == nil && s.catalog.mirrors.Millis > 0 {
+	if s.catalog.mirrors.Millis > 0 {
 		s.progress.SkewMillis = svc.o.Clock.Millis() - s.catalog.mirrors.Millis
 	}
-	return s, err
+	return s, nil
 }
 
 // shownKey is the entry of a broker's runtime info with the log offset up to which its queues show messages.

@@ -12,6 +12,7 @@ import (
 	. "skylark/broker/internal/brokertest"
 	"skylark/broker/internal/stale"
 	"skylark/codec"
+	"skylark/codec/body"
 	"skylark/internal/shared/insight"
 	"skylark/internal/testkit/errorfs"
 )
@@ -343,4 +344,24 @@ func TestLiteGroupThatIsCreatedAgainBeginsAnew(t *testing.T) {
 			require.Empty(t, target.Offsets.GroupsOf(queue))
 		})
 	}
+}
+
+func TestLiteTopicWaitsAtTheTargetForASubscriberThatHasNeverPopped(t *testing.T) {
+	TwoSites(t, liteConf, func(t *testing.T, source, target *Site) {
+		queue := codec.LiteQueue("Lite", "a")
+		source.LimitTopic("Lite", 1, "+message.type=LITE,+lite.topic.expiration=1")
+		Permitted(t, source.GroupAttribute("+lite.bind.topic", "Lite"))
+		sendLite(source, "unread")
+		target.Reconfigure("minLiteTTl=1000\nliteTtlCheckInterval=1000\n")
+		target.Mirror(source.Creation())
+		for range 6 {
+			Permitted(t, source.CallJSON(codec.ReqLiteSubscriptionCtl, nil, &body.LiteSubscriptionCtlRequestBody{
+				SubscriptionSet: []*body.LiteSubscription{
+					{Action: body.LiteCompleteAdd, ClientID: "c", Group: "g", Topic: "Lite", LiteTopicSet: []string{"a"}}}}))
+			Elapse(30 * time.Second)
+		}
+		require.Equal(t, []string{"unread"}, Texts(target.All(queue, 0)))
+		Elapse(10 * time.Minute) // the subscription ends
+		require.LessOrEqual(t, int(target.Store().MaxOffset(queue, 0)), 0)
+	})
 }

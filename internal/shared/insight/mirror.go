@@ -149,6 +149,8 @@ type MirrorList struct {
 	Stored map[string]int32 `json:"stored,omitempty"`
 	// Owed is by topic and group. It has the store times, in ms, at which groups without offsets begin in place of the end.
 	Owed map[string]map[string]int64 `json:"owed,omitempty"`
+	// Unbegun has, by lite topic, the groups that subscribe to it and have no offset in it.
+	Unbegun map[string][]string `json:"unbegun,omitempty"`
 }
 
 // These begin the names in Mirror.Omitted that stand for no missing message.
