@@ -181,6 +181,7 @@ func (svc *Service) create(ctx context.Context, c *insight.MirrorChange) (*insig
 		ref, d.Fence = src.referralTo(ctx, a.catalog), newFence()
 		ref.Version, d.Transport = svc.o.Clock.Millis(), transportOf(c.Login)
 	}
+	svc.restartPopsIn(list)
 	err = svc.table.change(func(v *view, e edit) error {
 		d.Number = v.lastNumber%recmark.MaxMirror + 1
 		e.put(numberKey, d.Number)

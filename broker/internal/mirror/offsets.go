@@ -70,10 +70,32 @@ func (r *runner) setOffset(k groupQueue, at codec.QueueOffset) (err error) {
 		err = o.Offsets.Commit(o.Self.StoreHost(), k.group, k.topic, k.id, at)
 	}
 	if err == nil && at < before {
-		o.Pop().Committed(pop.GroupQueue{Topic: k.topic, Group: k.group, QueueID: k.id}, before, at)
-		o.Pop().Moved(k.topic, k.group, k.id, at)
+		r.svc.restartPops(k, at)
 	}
 	return err
+}
+
+// restartPops has a group's pops go on at its offset, wherever they stood.
+func (svc *Service) restartPops(k groupQueue, at codec.QueueOffset) {
+	svc.o.Pop().Committed(pop.GroupQueue{Topic: k.topic, Group: k.group, QueueID: k.id}, math.MaxInt64, at)
+	svc.o.Pop().Moved(k.topic, k.group, k.id, at)
+}
+
+// restartPopsIn is for the topics that a new mirror continues. Ordered pops know of acks beyond their offset, which a reset
+// at the source takes back even if it leaves the offset here as it is.
+func (svc *Service) restartPopsIn(list []newcomer) {
+	taken := map[string]bool{}
+	for _, n := range list {
+		taken[n.name] = n.refusal == nil && n.state.exact()
+	}
+	for key, queues := range svc.o.Offsets.Wrapper().OffsetTable {
+		if parent, _ := subscriberOf(key); taken[parent] {
+			name, group := splitLiteKey(key)
+			for id, at := range queues {
+				svc.restartPops(groupQueue{queueKey{name, id}, group}, at)
+			}
+		}
+	}
 }
 
 // seedOffsets puts new groups at the beginning, until their offsets may follow. Without any, a consumer would start at the

@@ -2,6 +2,7 @@ package mirror_test
 
 import (
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -364,4 +365,65 @@ func TestLiteTopicWaitsAtTheTargetForASubscriberThatHasNeverPopped(t *testing.T)
 		Elapse(10 * time.Minute) // the subscription ends
 		require.LessOrEqual(t, int(target.Store().MaxOffset(queue, 0)), 0)
 	})
+}
+
+// The old site's offset stands at its open message, and its pops know the later one as acknowledged.
+func TestPopsFollowAResetToTheirOldOffsetOnTheWayBack(t *testing.T) {
+	for _, scope := range []string{"queue", "key"} {
+		t.Run(scope, func(t *testing.T) {
+			TwoSites(t, "", func(t *testing.T, old, standby *Site) {
+				old.SetOrderScope(scope)
+				old.SendKeyed("a:0", "b:1", "c:2", "d:3", "e:4")
+				for _, m := range old.PopOrdered("", 9) {
+					if m.Body != "3" {
+						old.MustAck(m)
+					}
+				}
+				standby.Mirror(old.Creation())
+				standby.Mirror(promotion)
+				standby.Tell(insight.DeleteMirror)
+				resetTo(standby, 3)
+				old.Mirror(standby.Creation())
+				old.Mirror(promotion)
+				require.Equal(t, []string{"3", "4"}, PopTexts(old.PopOrdered("", 9)))
+			})
+		})
+	}
+}
+
+func TestPopsFollowAResetOnTheWayBackToAQuorum(t *testing.T) {
+	for _, to := range []codec.QueueOffset{1, 3} {
+		for _, scope := range []string{"queue", "key"} {
+			t.Run(fmt.Sprint(scope, ",", to), func(t *testing.T) {
+				TwoSites(t, "", func(t *testing.T, old, standby *Site) {
+					old.HangUpAndStop()
+					g := StartGuidedOn(t, old.Setup.Network, old.Setup.Namesrv)
+					replicas := g.VirtualQuorum(old.Setup.Network, old.Setup.Conf, 21912)
+					old.Instance = replicas[0]
+					old.CreateTopic("T", 2, 6)
+					old.SetOrderScope(scope)
+					old.SendKeyed("a:0", "b:1", "c:2", "d:3", "e:4")
+					for _, m := range old.PopOrdered("", 9) {
+						if m.Body != "3" {
+							old.MustAck(m)
+						}
+					}
+					Elapse(SettleTime)
+					standby.Mirror(old.Creation())
+					standby.Mirror(promotion)
+					standby.Tell(insight.DeleteMirror)
+					resetTo(standby, to)
+					old.Mirror(standby.Creation())
+					old.HangUpAndStop()
+					leads := func(b *Instance) bool { return !b.Self.IsSlave() }
+					replicas[1].Eventually(func() bool { return slices.ContainsFunc(replicas[1:], leads) })
+					old.Instance = replicas[1+slices.IndexFunc(replicas[1:], leads)]
+					g.InSync(old.Instance, 2)
+					Elapse(SettleTime)
+					old.Mirror(promotion)
+					require.Equal(t, []string{"0", "1", "2", "3", "4"}[to:], PopTexts(old.PopOrdered("", 9)))
+				})
+			})
+		}
+	}
 }
