@@ -2,7 +2,9 @@ package lite
 
 import (
 	"cmp"
+	"context"
 	"maps"
+	"math"
 	"slices"
 
 	"skylark/codec"
@@ -16,8 +18,8 @@ const expiryBatch = 32
 // maxDeletions bounds the deletions that the store remembers, because slaves fetch them in one frame.
 const maxDeletions = 40_000
 
-// maxKeepers is the number of callers of Keep that do not wait for each other. It exceeds the workers of all mirrors.
-const maxKeepers = 1024
+// allKeepers is the weight of Service.keepers. Unlike a sync.RWMutex, a semaphore lets virtual time pass while one waits.
+const allKeepers = math.MaxInt64
 
 // Tick expires subscriptions and lite topics when their intervals are over. Its calls must not overlap.
 func (svc *Service) Tick(stop <-chan struct{}) {
@@ -115,15 +117,15 @@ func (svc *Service) expireTopics(stop <-chan struct{}) {
 }
 
 // Keep lets no lite topic expire until release is called. An offset that is set during an expiry could outlive its queue.
-func (svc *Service) Keep() (release func()) {
-	svc.keepers <- struct{}{}
-	return func() { <-svc.keepers }
+func (svc *Service) Keep() (release func()) { return svc.hold(1) }
+
+func (svc *Service) hold(weight int64) (release func()) {
+	_ = svc.keepers.Acquire(context.Background(), weight) // fails only with its context
+	return func() { svc.keepers.Release(weight) }
 }
 
 func (svc *Service) expire(candidates []string) error {
-	for range maxKeepers { // only Tick takes more than one place
-		defer svc.Keep()()
-	}
+	defer svc.hold(allKeepers)()
 	svc.expiring.Store(&candidates)
 	defer func() {
 		svc.expiring.Store(nil)

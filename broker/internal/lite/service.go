@@ -13,6 +13,8 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"golang.org/x/sync/semaphore"
+
 	"skylark/broker/group"
 	"skylark/broker/internal/local"
 	"skylark/broker/internal/refusal"
@@ -79,7 +81,7 @@ type Store interface {
 type Service struct {
 	o        Options
 	expiring atomic.Pointer[[]string] // the queues that are being deleted
-	keepers  chan struct{}            // a semaphore that is full while they are
+	keepers  *semaphore.Weighted      // is full while they are
 	// When Tick last looked, in steady ms.
 	subscriptionsChecked, topicsChecked int64
 	wasSlave                            bool
@@ -95,7 +97,7 @@ type Service struct {
 // New returns a Service.
 func New(o Options) *Service {
 	return &Service{o: o, subscribers: map[clientKey]*subscriber{}, listeners: map[string]map[*subscriber]bool{},
-		keepers: make(chan struct{}, maxKeepers)}
+		keepers: semaphore.NewWeighted(allKeepers)}
 }
 
 func (svc *Service) checkEnabled() error {
