@@ -53,9 +53,6 @@ func (svc *Service) ResetOffsets(h *codec.ResetOffsetRequestHeader) (*Reset, err
 	if err != nil {
 		return nil, err
 	}
-	for q, at := range reset.Offsets {
-		svc.o.PassedOver.Reset(pop.GroupQueue{Topic: q.Topic, Group: h.Group, QueueID: q.QueueID}, at)
-	}
 	return reset, svc.o.StaticQueues.PassOnReset(h, reset.Offsets)
 }
 
@@ -121,6 +118,7 @@ func (svc *Service) assign(h *codec.ResetOffsetRequestHeader, table map[body.Mes
 	for q, at := range table {
 		queue := pop.GroupQueue{Topic: q.Topic, Group: h.Group, QueueID: q.QueueID}
 		back := svc.o.StaticQueues.Behind(queue, at, h.Timestamp, members != nil && members.Broadcasting())
+		svc.o.PassedOver.Reset(queue, at) // first, since a member may pass over the same messages again at once
 		if err := svc.o.Resets.Assign(queue, at, back, members); err != nil {
 			return err
 		}
@@ -180,6 +178,9 @@ func (svc *Service) resetInClients(h *codec.ResetOffsetRequestHeader, t *topic.T
 	if cg == nil {
 		return nil, refusal.Newf(codec.RespConsumerNotOnline, "Consumer not online, so can not reset offset, "+
 			"Group: %s Topic: %s Timestamp: %d", h.Group, h.Topic, h.Timestamp)
+	}
+	for q, at := range table {
+		svc.o.PassedOver.Reset(pop.GroupQueue{Topic: q.Topic, Group: h.Group, QueueID: q.QueueID}, at)
 	}
 	return &Reset{Offsets: table, Notify: cg.Clients()}, nil
 }
