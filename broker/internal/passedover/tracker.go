@@ -79,6 +79,7 @@ func (t *Tracker) Note(q pop.GroupQueue, own store.MessageFilter, from, to codec
 	}
 	s := search{topic: q.Topic, own: own, members: members, recent: recent, from: from, to: to,
 		pending: map[*conn.Subscription][]codec.QueueOffset{}}
+	before := t.counted(q, 0)
 	if s.run(t.Store, q.QueueID); len(s.found) > 0 && t.add(q, s.found) {
 		t.warn(q, s.found[0])
 	}
@@ -86,6 +87,10 @@ func (t *Tracker) Note(q pop.GroupQueue, own store.MessageFilter, from, to codec
 		if !t.suspect(q, filter, offsets) && t.add(q, offsets) { // a false alert is better than a silent loss
 			t.warn(q, offsets[0])
 		}
+	}
+	// After a crash, pops go on from the log and not from the saved offsets. The reset must still begin early enough.
+	if now := t.counted(q, 0); now != nil && (before == nil || now.First < before.First) {
+		t.Save()
 	}
 }
 

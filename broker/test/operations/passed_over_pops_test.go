@@ -34,3 +34,41 @@ func TestMessagesPassedOverAgainDuringAResetStillCount(t *testing.T) {
 		require.EqualValues(f, 20, f.passedOver())
 	})
 }
+
+// A start follows the pops in the log, which are ahead of the saved offsets.
+func TestMessagesPassedOverJustBeforeAKillStillCount(t *testing.T) {
+	twoBrokers(t, "", func(f *fleet) {
+		f.members("T A", "T B")
+		f.skipTagA()
+		Elapse(time.Second)
+		f.a = f.a.Kill()
+		Elapse(time.Second)
+		require.Empty(f, f.popTag("A"))
+		require.EqualValues(f, 20, f.passedOver())
+	})
+}
+
+func TestEarlierMessagePassedOverJustBeforeAKillIsRecovered(t *testing.T) {
+	for _, scope := range []string{"queue", "key"} {
+		twoBrokers(t, "", func(f *fleet) {
+			f.a.SetOrderScope(scope)
+			f.members("T A", "T B")
+			pop := func(tag string) []Popped {
+				got, _ := PopAnswer(f.T, f.a.PopAs("g", "T", withTag(tag), InOrder))
+				return got
+			}
+			f.a.MustSend("T", 0, "TAGS\x01A", "fails")
+			f.a.MustSend("T", 0, "TAGS\x01B", "passed over first")
+			Elapse(time.Second)
+			f.a.Change(pop("A")[0], 0)
+			Elapse(5 * time.Second) // the tables are saved
+			for _, m := range pop("B") {
+				f.a.MustAck(m)
+			}
+			Elapse(time.Second)
+			f.a = f.a.Kill()
+			Elapse(time.Second)
+			require.Contains(f, strings.Join(f.findings(), "\n"), "--only-back --to-offset 0", scope)
+		})
+	}
+}
