@@ -175,8 +175,7 @@ func (s *Service) readRange(resp *Response, q *queue, pick *selection) (next cod
 	if next = res.NextOffset; pick.full {
 		next = pick.next
 	}
-	if to := min(next, pick.end); err == nil && resp.req.Filter != nil && s.o.Filtered != nil &&
-		int(to-pick.start) > len(pick.offsets) {
+	if to := min(next, pick.end); err == nil && resp.req.Filter != nil && s.o.Filtered != nil && to > pick.start {
 		s.o.Filtered(GroupQueue{q.topic, q.group, q.queueID}, resp.req.Filter, pick.start, to)
 	}
 	return next, err

@@ -320,7 +320,7 @@ func (s *Service) read(resp *Response, set *Settings, q *queue, at codec.QueueOf
 	case store.GetNoMatchedMessage, store.GetOffsetFoundNull, store.GetMessageWasRemoving, store.GetNoMatchedLogicQueue:
 		s.skip(q, req.Order, at, res.NextOffset)
 	}
-	if req.Filter != nil && s.o.Filtered != nil && int(res.NextOffset-at) > len(pick.offsets) {
+	if req.Filter != nil && s.o.Filtered != nil && res.NextOffset > at { // also if all were taken: tags can share a hash
 		s.o.Filtered(GroupQueue{topic, q.group, queueID}, req.Filter, at, res.NextOffset)
 	}
 	if left := int64(res.MaxOffset - res.NextOffset); left > 0 {

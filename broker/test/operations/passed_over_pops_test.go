@@ -72,3 +72,23 @@ func TestEarlierMessagePassedOverJustBeforeAKillIsRecovered(t *testing.T) {
 		})
 	}
 }
+
+func TestPopPassesOverATagThatOnlyHasItsHash(t *testing.T) {
+	for _, scope := range []string{"", "queue", "key"} {
+		t.Run(scope, func(t *testing.T) {
+			twoBrokers(t, "", func(f *fleet) {
+				if scope != "" {
+					f.a.SetOrderScope(scope)
+				}
+				f.members("T Aa", "T BB")
+				f.a.MustSend("T", 0, "TAGS\x01BB", "m")
+				Elapse(time.Second)
+				got, _ := PopAnswer(f.T, f.a.PopAs("g", "T", withTag("Aa"),
+					func(h *codec.PopMessageRequestHeader) { h.Order = scope != "" }))
+				require.Len(f, got, 1)
+				f.a.MustAck(got[0]) // as proxies and clients do with another tag
+				require.EqualValues(f, 1, f.passedOver())
+			})
+		})
+	}
+}
