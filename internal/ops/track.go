@@ -188,12 +188,14 @@ func (s *Session) delivery(ctx context.Context, m *Message, topic, group string,
 		return Delivery{State: Retried, Detail: s.textf("retry %d is not due yet", last.Retries)}, nil
 	}
 	d, err := s.position(ctx, last, group)
-	if d.State == Unknown { // the group has not come to its retry topic yet
-		d.State = Waiting
-	} else if d.State == Consumed && mayBeDead {
-		return Delivery{State: Retried, Detail: s.textf("retry %d is consumed or dead", max(last.Retries, 1))}, err
+	switch n := max(last.Retries, 1); {
+	case d.State == Consumed && mayBeDead:
+		return Delivery{State: Retried, Detail: s.textf("retry %d is consumed or dead", n)}, err
+	case d.Detail == "", d.State == Waiting, d.State == InFlight, last.Topic == codec.RetryTopic(group):
+		return Delivery{State: Retried, Detail: s.textf("retry %d is %s", n, d.State)}, err
+	default: // it says what the filters have done
+		return Delivery{State: Retried, Detail: s.textf("retry %d is %s: %s", n, d.State, d.Detail)}, err
 	}
-	return Delivery{State: Retried, Detail: s.textf("retry %d is %s", max(last.Retries, 1), d.State)}, err
 }
 
 func retryTopics(topic, group string) []string {
@@ -239,21 +241,24 @@ func (s *Session) position(ctx context.Context, m *Message, group string) (Deliv
 		}
 		return Delivery{State: PassedOver, Detail: s.textf("by another member's filter; to recover it: %s", reset)}, err
 	}
-	sub, filterKnown := g.Subscriptions[m.Topic]
-	filters := g.Variants[m.Topic]
+	filtered := codec.NormalTopicOf(m.Topic, group) // a pop's filter applies to its retries too, unlike a pull's
+	sub, filterKnown := g.Subscriptions[filtered]
+	filters := g.Variants[filtered]
 	if filters == nil && filterKnown {
 		filters = []insight.Subscription{sub}
 	}
 	var rejecting []string
 	for _, f := range filters {
-		if !codec.IsRetryTopic(m.Topic) && !Matches(f, m) {
+		if !codec.IsRetryTopic(filtered) && !Matches(f, m) {
 			rejecting = append(rejecting, f.Expression)
 		}
 	}
 	if len(rejecting) > 0 && len(rejecting) == len(filters) {
 		return Delivery{State: FilteredOut, Detail: s.textf("filter: %s", strings.Join(rejecting, "; "))}, nil
 	}
-	if i < 0 {
+	if i < 0 && codec.IsRetryTopic(m.Topic) { // the group has not come to it yet
+		return Delivery{State: Waiting}, err
+	} else if i < 0 {
 		return Delivery{State: Unknown, Detail: "the group broadcasts, or no longer reads this queue"}, err
 	}
 	q, online := g.Queues[i], len(members.ConnectionSet) > 0

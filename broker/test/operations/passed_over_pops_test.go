@@ -92,3 +92,36 @@ func TestPopPassesOverATagThatOnlyHasItsHash(t *testing.T) {
 		})
 	}
 }
+
+func TestStoryOfAPopRetryGoesByTheFilters(t *testing.T) {
+	const reset = "skylark admin group reset g %RETRY%g_T --broker broker-a --queue 0 --only-back --to-offset 0"
+	// A message of tag A has failed. Its retry meets pops with some tags, and then members with some filters.
+	f := func(pops, members, want string) {
+		t.Run(pops+"/"+members, func(t *testing.T) {
+			twoBrokers(t, "", func(f *fleet) {
+				f.a.MustSend("T", 0, "TAGS\x01A\x02"+Uniq(wanted), "m")
+				Elapse(time.Second)
+				f.a.Change(f.popTag("A")[0], time.Second)
+				Elapse(10 * time.Second)
+				for tag := range strings.FieldsSeq(pops) {
+					for _, m := range f.popTag(tag) {
+						f.a.MustAck(m)
+					}
+				}
+				if members != "" {
+					for range 5 { // the earlier filters are forgotten
+						Elapse(time.Minute)
+						f.a.Peer = f.a.Dial()
+						f.popTag(members)
+					}
+				}
+				require.Equal(f, want, f.delivery(wanted).Detail)
+			})
+		})
+	}
+	f("", "", "retry 1 is waiting")
+	f("A", "", "retry 1 is consumed")
+	f("B A", "", "retry 1 is passed-over: by another member's filter; to recover it: "+reset)
+	f("B", "", "retry 1 is consumed: or filtered out: the members' filters differ")
+	f("B", "B", "retry 1 is filtered-out: filter: B")
+}

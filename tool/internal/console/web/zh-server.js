@@ -170,6 +170,7 @@ export default {
   "given up at {}": '于 {} 放弃',
   "retry {} is not due yet": '第 {} 次重试尚未到期',
   "retry {} is {}": '第 {} 次重试：{}',
+  "retry {} is {}: {}": '第 {} 次重试：{}：{}',
   "retry {} is waiting": '第 {} 次重试正在等待',
   "retry {} is in-flight": '第 {} 次重试正在消费',
   "retry {} is consumed": '第 {} 次重试已消费',
