@@ -157,6 +157,7 @@ func (s *Session) ResetOffsets(ctx context.Context, a *ResetArgs) (*Plan, error)
 	} else if left := len(queues) - known; left > 0 {
 		s.warnf("%d queues are on brokers that do not know group %s", left, a.Group)
 	}
+	s.warnOfAbsent(ctx, a.Topic)
 	return p, s.requireComplete()
 }
 

@@ -11,7 +11,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"skylark/client"
@@ -243,26 +242,6 @@ func (s *Session) queueOfKey(ctx context.Context, topic string, key []byte) (Bro
 		}
 	}
 	return Broker{}, 0, Invalidf("topic %q is read-only, or has no such queue", topic)
-}
-
-// rememberedShares includes the brokers that are down. It is empty unless a name server of Skylark answers. It asks
-// once for each topic, since every silent name server costs a timeout.
-func (s *Session) rememberedShares(ctx context.Context, topic string) map[string]liveness.Share {
-	ask, _ := s.shares.LoadOrStore(topic, sync.OnceValue(func() map[string]liveness.Share { return s.askShares(ctx, topic) }))
-	return maps.Clone(ask.(func() map[string]liveness.Share)())
-}
-
-// askShares asks every name server, as a proxy does, because one may have lost its disk.
-func (s *Session) askShares(ctx context.Context, topic string) map[string]liveness.Share {
-	var answers []map[string]liveness.Share
-	if s.Direct == "" {
-		answers = make([]map[string]liveness.Share, len(s.NameServers))
-	}
-	parallel(len(answers), func(i int) {
-		one := client.NewNameServers(s.Client, s.NameServers[i:i+1])
-		answers[i], _ = liveness.DecodeShares(one.Do(ctx, liveness.SharesRequest(topic)))
-	})
-	return liveness.MergeShares(answers)
 }
 
 // rateWait is how long one message waits for a rate limit, which producers may use up.

@@ -250,6 +250,7 @@ func (s *Session) DeleteTopic(ctx context.Context, a *TopicArgs) (*Plan, error) 
 	}
 	p := &Plan{Destructive: true}
 	s.planDeletion(ctx, p, a.Topic, configs)
+	s.warnOfAbsent(ctx, a.Topic)
 	return p, s.requireComplete()
 }
 

@@ -86,6 +86,7 @@ func (s *Session) PurgeTopic(ctx context.Context, a *PurgeArgs) (*Plan, error) {
 		p.addRequest(s, r.Broker, s.textf("%s: %s", action, p.addLoss(loss)),
 			Request(codec.ReqPurgeTopic, &insight.PurgeHeader{Topic: a.Topic, Before: loss.Before, All: loss.All}))
 	}
+	s.warnOfAbsent(ctx, a.Topic)
 	return p, s.requireComplete()
 }
 

@@ -164,6 +164,7 @@ export default {
   "send {} bytes to {}": '向 {1} 发送 {0} 字节',
   "static topic {} is read-only, or the selected brokers lead no such queue": '静态主题 {} 是只读的，或所选 Broker 不负责此队列',
   "topic {} is read-only, or has no such queue": '主题 {} 是只读的，或没有此队列',
+  "{} has queues of topic {}, but is down; repeat this for it when it is back": '{} 上有主题 {} 的队列，但该 Broker 已停机；请在它恢复后对它再执行一次',
   "the queue of its key is on {}, which is down": '其消息组所在的队列位于 {}，该 Broker 已停机',
   "topic {} has no queue {}": '主题 {} 没有队列 {}',
   "a retry that is not due yet shows as consumed, because you may not read {}": '你无权读取 {}，因此尚未到期的重试显示为已消费',

@@ -1,0 +1,44 @@
+package ops
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+
+	"skylark/client"
+	"skylark/internal/shared/liveness"
+)
+
+// rememberedShares includes the brokers that are down. It is empty unless a name server of Skylark answers. It asks
+// once for each topic, since every silent name server costs a timeout.
+func (s *Session) rememberedShares(ctx context.Context, topic string) map[string]liveness.Share {
+	ask, _ := s.shares.LoadOrStore(topic, sync.OnceValue(func() map[string]liveness.Share { return s.askShares(ctx, topic) }))
+	return maps.Clone(ask.(func() map[string]liveness.Share)())
+}
+
+// askShares asks every name server, as a proxy does, because one may have lost its disk.
+func (s *Session) askShares(ctx context.Context, topic string) map[string]liveness.Share {
+	var answers []map[string]liveness.Share
+	if s.Direct == "" {
+		answers = make([]map[string]liveness.Share, len(s.NameServers))
+	}
+	parallel(len(answers), func(i int) {
+		one := client.NewNameServers(s.Client, s.NameServers[i:i+1])
+		answers[i], _ = liveness.DecodeShares(one.Do(ctx, liveness.SharesRequest(topic)))
+	})
+	return liveness.MergeShares(answers)
+}
+
+// warnOfAbsent names the brokers that a change of a whole topic leaves out, because they have left the name servers.
+func (s *Session) warnOfAbsent(ctx context.Context, topic string) {
+	listed, err := s.Brokers(ctx)
+	if err != nil || s.Cluster != "" || s.Broker != "" {
+		return
+	}
+	for name, share := range s.rememberedShares(ctx, topic) {
+		if share.Queues > 0 && !share.Drained && !slices.ContainsFunc(listed, func(b Broker) bool { return b.Name == name }) {
+			s.warnf("%s has queues of topic %s, but is down; repeat this for it when it is back", name, topic)
+		}
+	}
+}
