@@ -156,18 +156,42 @@ func (r *runner) applyLiteOffsets(s *survey, stuck func(groupQueue) bool) error 
 }
 
 // dropLiteOffsets removes the offsets that a group has lost at the source. Its pops then begin at the first message.
-func (r *runner) dropLiteOffsets(s *survey) (err error) {
+func (r *runner) dropLiteOffsets(s *survey) error {
 	rec := r.record()
+	var lost []groupQueue
 	for key := range r.liteOffsets {
 		if len(s.offsets[key])+len(s.safe[key]) > 0 {
 			continue
 		}
 		if k, follows := rec.liteQueue(key); follows && s.catalog.groups[k.group] != nil {
-			err = errors.Join(err, r.setOffset(k, -1))
-			delete(r.liteOffsets, key)
+			lost = append(lost, k)
 		}
 	}
+	stays := make([]bool, len(lost))
+	err := each(r.ctx, lost, func(i int, k groupQueue) (err error) {
+		stays[i], err = r.finishedExpired(k)
+		return err
+	})
+	for i := 0; i < len(lost) && err == nil; i++ {
+		if !stays[i] {
+			err = r.setOffset(lost[i], -1)
+		}
+		delete(r.liteOffsets, offsetKey(lost[i].topic, lost[i].group))
+	}
 	return err
+}
+
+// finishedExpired reports whether a group has finished a lite topic here that has expired at the source. Without its offset,
+// the group would get the copies again, and could keep them from expiring.
+func (r *runner) finishedExpired(k groupQueue) (bool, error) {
+	if at, _ := r.svc.o.Offsets.Query(k.group, k.topic, 0); at < r.svc.o.Store.MaxOffset(k.topic, 0) {
+		return false, nil
+	}
+	end, err := r.src.end(r.ctx, k.queueKey)
+	if isRefusal(err) {
+		return false, nil
+	}
+	return end <= 0, err
 }
 
 // liteQueue parses a key of an offsetTable. follows is true for a user's group in a lite topic that is not promoted.

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	. "skylark/broker/internal/brokertest"
@@ -426,4 +427,24 @@ func TestPopsFollowAResetOnTheWayBackToAQuorum(t *testing.T) {
 			})
 		}
 	}
+}
+
+// An expiry takes the offsets at the source with it. The copies are younger, so they expire later.
+func TestFinishedLiteTopicStaysFinishedWhenItExpiresAtTheSource(t *testing.T) {
+	TwoSites(t, liteConf, func(t *testing.T, source, target *Site) {
+		source.LimitTopic("Lite", 1, "+message.type=LITE,+lite.topic.expiration=1")
+		Permitted(t, source.GroupAttribute("+lite.bind.topic", "Lite"))
+		Permitted(t, source.GroupAttribute("+lite.sub.wildcard", "true"))
+		source.Reconfigure("minLiteTTl=1000\nliteTtlCheckInterval=1000\n")
+		queue := codec.LiteQueue("Lite", "a")
+		sendLite(source, "read")
+		require.NoError(t, source.Offsets.Commit(SinkAddr, "g", queue, 0, 1))
+		target.Reconfigure("minLiteTTl=180000\nliteTtlCheckInterval=1000\n")
+		target.Mirror(source.Creation())
+		Elapse(2 * time.Minute)
+		require.LessOrEqual(t, int(source.Store().MaxOffset(queue, 0)), 0)
+		assert.Equal(t, []string{"g"}, target.Offsets.GroupsOf(queue), "a promotion would repeat the message")
+		Elapse(10 * time.Minute)
+		require.LessOrEqual(t, int(target.Store().MaxOffset(queue, 0)), 0)
+	})
 }
