@@ -31,6 +31,7 @@ type shrink struct {
 	grace time.Duration
 	// closed is when the queues left the producers' routes.
 	closed time.Time
+	step   int // in the plan
 }
 
 // unread is what the groups have left in the queues that go.
@@ -89,7 +90,7 @@ func (sh *shrink) plan(ctx context.Context, p *Plan, action string, drain bool) 
 	if left.messages > 0 {
 		action = sh.s.textf("%s; first drains %s", action, left.phrase())
 	}
-	p.shrinks = append(p.shrinks, sh)
+	p.shrinks, sh.step = append(p.shrinks, sh), len(p.Steps)
 	p.add(sh.broker.String(), action, func(ctx context.Context) (string, error) { return "", sh.run(ctx, p) })
 	return nil
 }
@@ -305,8 +306,9 @@ func (sh *shrink) run(ctx context.Context, p *Plan) error {
 		}
 		if time.Since(sh.closed) < sh.grace && slices.Max(drained) > 0 { // else nobody has ever sent to them
 			for _, later := range p.shrinks[slices.Index(p.shrinks, sh)+1:] {
-				if later.closed.IsZero() {
-					_ = later.close(ctx) // its grace passes meanwhile; its own step repeats this, and reports a failure
+				// Its grace passes meanwhile. Its own step repeats this, reports a failure, and replaces the note.
+				if later.closed.IsZero() && later.close(ctx) == nil {
+					p.Steps[later.step].Note = sh.s.textf("the queues have left the producers' routes, and are still read")
 				}
 			}
 			if p.waitsFor(errGrace.Error()); !Wait(ctx, sh.grace-time.Since(sh.closed)) {

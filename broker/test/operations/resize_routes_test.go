@@ -1,12 +1,14 @@
 package operations_test
 
 import (
+	"context"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	. "skylark/broker/internal/brokertest"
+	"skylark/internal/ops"
 	"skylark/internal/testkit/errorfs"
 )
 
@@ -69,5 +71,20 @@ func TestShrinkKeepsAQueueWhoseLastMessageIsNotShownYet(t *testing.T) {
 		f.fails("topic update", shrinkToOne+" grace=0s", "(g: 1)")
 		Permitted(f, Await(f.T, sent))
 		require.EqualValues(f, 2, f.a.Topics.Get("T").Config.ReadQueueNums)
+	})
+}
+
+func TestInterruptedShrinkSaysWhichSkippedStepsHaveClosedTheirQueues(t *testing.T) {
+	threeMessages(t, func(f *fleet) {
+		f.a.Commit("g", "T", 1, 3)
+		p, err := f.plan("topic update", "topic=T queues=1")
+		require.NoError(f, err)
+		ctx, cancel := context.WithTimeout(f.Context(), 20*time.Second)
+		defer cancel()
+		require.Error(f, p.Run(ctx, nil))
+		require.EqualValues(f, 1, f.b.Topics.Get("T").Config.WriteQueueNums)
+		require.Equal(f, ops.Skipped, p.Steps[1].Status)
+		require.Equal(f, "the queues have left the producers' routes, and are still read", p.Steps[1].Note)
+		require.Empty(f, f.must("topic update", "topic=T queues=1").Steps[1].Note)
 	})
 }

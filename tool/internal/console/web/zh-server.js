@@ -323,6 +323,7 @@ export default {
   // Removed queues and passed-over messages
   "skylark admin group reset {} {} --broker {} --queue {} --only-back --to-offset {}": 'skylark admin group reset {} {} --broker {} --queue {} --only-back --to-offset {}',
   "{} unread messages in the removed queues ({})": '被移除队列中的 {} 条未读消息（{}）',
+  "the queues have left the producers' routes, and are still read": '这些队列已从生产者的路由中移除，但仍可读取',
   "{} messages were passed over in the removed queues": '被移除队列中有 {} 条消息被跳过',
   "{}; give them up with --abandon GROUP, or run: {}": '{}；可用 --abandon GROUP 放弃它们，或运行：{}',
   "the removed queues may hide late messages; bring them back with --queues {}, and repeat the change: {}": '被移除的队列中可能藏有迟到的消息；请用 --queues {} 恢复这些队列，然后重新执行该变更：{}',
