@@ -1,6 +1,7 @@
 package group
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math/rand/v2"
@@ -102,6 +103,7 @@ func (a *audience) audit(master *machine) {
 		b.locked(func() { b.registeredAt = nil })
 		for id := range a.routed {
 			a.await(b.name+" has read its queue", func() bool {
+				master = cmp.Or(b.lookUp().master, master) // a controller may still act on the last fault
 				b.master = master
 				known := b.knownAt(master) // only a heartbeat tells the broker which member pulls
 				answer := b.read(id)
