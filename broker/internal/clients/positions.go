@@ -117,17 +117,18 @@ func NoteNoOffset(c reactor.Conn, group, topic string, id int32) {
 	})
 }
 
-// BeginsGroup reports, once, that a pull is at the queue's end because its clustering group has no offset.
-func (st *Starts) BeginsGroup(group, topic string, id int32, at codec.QueueOffset) bool {
+// BeginsGroup reports, once, that a consumer has chosen a pull's offset because its clustering group has none. atEnd tells
+// the queue's end from its start or a timestamp. A seek is the application's choice, and does not count.
+func (st *Starts) BeginsGroup(group, topic string, id int32, at codec.QueueOffset) (begins, atEnd bool) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	p := st.positions[groupQueue{group, topic, id}]
 	if p == nil || !p.noOffset {
-		return false
+		return false, false
 	}
 	e := st.endsOf(topic, id)
 	p.noOffset = false
-	return e.askedAfter(0) && e.include(at)
+	return !e.sought, e.askedAfter(0) && e.include(at)
 }
 
 // LitePull describes a pull at an end that a lite pull consumer has just asked for.

@@ -30,7 +30,8 @@ func TestNewGroupBeginsEachOfManyQueues(t *testing.T) {
 			clients.NoteEnd(c, "T", id, 9)
 		}
 		for id := range int32(3000) {
-			require.True(t, clients.SessionOf(c).Starts.Load().BeginsGroup("g", "T", id, 9), "queue %d", id)
+			begins, atEnd := clients.SessionOf(c).Starts.Load().BeginsGroup("g", "T", id, 9)
+			require.True(t, begins && atEnd, "queue %d", id)
 		}
 	})
 }

@@ -40,13 +40,19 @@ func (svc *Service) NoteEnd(from clients.Peer, topic string, id int32, end codec
 }
 
 // commitStart stores the end at which a clustering group begins a queue, for the member that takes the queue next. A group
-// that is owed earlier messages is reset to them, which reaches its consumer even if an answer is lost. commitStart returns
-// false if it would have to wait.
+// that is owed earlier messages than those at the end or at its timestamp is reset to them, which reaches its consumer even
+// if an answer is lost. commitStart returns false if it would have to wait.
 func (q *Pull) commitStart() bool {
 	starts, o, h, group, topic := q.starts(), &q.svc.o, &q.Header, q.group.Name, q.topic.Name
+	if starts == nil {
+		return true
+	}
 	id, at := q.position()
-	if starts == nil || !starts.BeginsGroup(group, topic, id, at) || !q.longPoll || q.Mirror || h.Physical {
+	begins, atEnd := starts.BeginsGroup(group, topic, id, at)
+	if !begins || !q.longPoll || q.Mirror || h.Physical {
 		return true // only a running consumer counts
+	} else if s := q.static.queue; s != nil && !atEnd && q.static.segment() != s.Last() {
+		return true // an earlier segment holds no offsets
 	}
 	if _, ok := o.Offsets.Query(group, topic, h.QueueID); ok || o.Self.IsSlave() ||
 		h.QueueOffset > o.Store.MaxOffset(topic, h.QueueID) {
@@ -63,7 +69,9 @@ func (q *Pull) commitStart() bool {
 			return true
 		}
 	}
-	q.storeOffset(h.QueueOffset)
+	if atEnd {
+		q.storeOffset(h.QueueOffset)
+	}
 	return true
 }
 

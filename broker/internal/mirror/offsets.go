@@ -270,7 +270,7 @@ func (r *runner) applyOffsets(s *survey) error {
 }
 
 // dropOffsets removes the offsets that a group has lost at the source, as when it was deleted and created again between two
-// surveys. A failover there can cause that too, so a consumer that would begin at the end is owed what it had not read.
+// surveys. A failover there can cause that too, so the group is owed what it had not read.
 func (r *runner) dropOffsets(s *survey) error {
 	o, rec, owed := &r.svc.o, r.record(), map[stale.Subscriber]int64{}
 	var lost []groupQueue

@@ -122,16 +122,23 @@ func withOldTopic(t *testing.T, test func(*fleet)) {
 
 // beginPulling reads a queue of T as a push consumer does whose group has no offset. It loses its first connection together
 // with the answer to its first pull.
-func beginPulling(f *fleet, group string, id int32, fromEnd bool) (got []string) {
-	p, at := f.b.Dial(), codec.QueueOffset(0)
+func beginPulling(f *fleet, group string, id int32, fromEnd bool) []string {
+	return beginPullingAt(f, group, id, func(p *Peer) codec.QueueOffset {
+		var end codec.OffsetResponseHeader
+		if fromEnd {
+			require.NoError(f, codec.DecodeHeader(p.Call(codec.ReqGetMaxOffset,
+				&codec.GetMaxOffsetRequestHeader{Topic: "T", QueueID: id}, nil), &end))
+		}
+		return end.Offset
+	})
+}
+
+// beginPullingAt is beginPulling for a consumer that chooses its start in another way.
+func beginPullingAt(f *fleet, group string, id int32, choose func(*Peer) codec.QueueOffset) (got []string) {
+	p := f.b.Dial()
 	require.Equal(f, codec.RespQueryNotFound, p.Call(codec.ReqQueryConsumerOffset, &codec.QueryConsumerOffsetRequestHeader{
 		ConsumerGroup: group, Topic: "T", QueueID: id, SetZeroIfNotFound: new(false)}, nil).Code)
-	if fromEnd {
-		var end codec.OffsetResponseHeader
-		require.NoError(f, codec.DecodeHeader(p.Call(codec.ReqGetMaxOffset,
-			&codec.GetMaxOffsetRequestHeader{Topic: "T", QueueID: id}, nil), &end))
-		at = end.Offset
-	}
+	at := choose(p)
 	pull := func() *codec.Command {
 		return p.Do(PullWith(group, "T", int(id), at, func(h *codec.PullMessageHeader) {
 			h.SysFlag, h.SuspendTimeoutMillis = h.SysFlag|codec.PullFlagSuspend, 100
@@ -185,6 +192,31 @@ func TestGroupThatBeginsWhileABrokerIsAwayMissesNothingThere(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Its consumers begin half an hour before their own start, which is later at each deploy.
+func TestGroupThatBeginsAtATimestampMissesNothingOnABrokerThatWasAway(t *testing.T) {
+	withOldTopic(t, func(f *fleet) {
+		absences["restart"](f, func() { f.beginOnA("timed", "seeks") })
+		f.b.SendN("T", 0, 2)
+		Elapse(time.Minute)
+		start := time.Now().UnixMilli()
+		Elapse(time.Second)
+		f.b.MustSend("T", 0, "", "recent")
+		search := func(p *Peer) codec.QueueOffset {
+			var found codec.OffsetResponseHeader
+			require.NoError(f, codec.DecodeHeader(p.Call(codec.ReqSearchOffsetByTimestamp,
+				&codec.SearchOffsetRequestHeader{Topic: "T", Timestamp: start}, nil), &found))
+			return found.Offset
+		}
+		require.Equal(f, []string{"m0", "m1", "recent"}, beginPullingAt(f, "timed", 0, search))
+		require.Equal(f, []string{"recent"}, beginPullingAt(f, "new", 0, search))
+		require.Equal(f, []string{"recent"}, beginPullingAt(f, "seeks", 0, func(p *Peer) codec.QueueOffset {
+			require.Zero(f, p.Call(codec.ReqGetMinOffset, &codec.GetMaxOffsetRequestHeader{Topic: "T"}, nil).Code)
+			require.Zero(f, p.Call(codec.ReqGetMaxOffset, &codec.GetMaxOffsetRequestHeader{Topic: "T"}, nil).Code)
+			return search(p)
+		}))
+	})
 }
 
 // overlapOutages has some groups begin on broker-a during an absence of broker-b. Then broker-b gets three messages while
