@@ -44,20 +44,25 @@ func (s *search) NeedsRecord() bool { return true }
 
 func (s *search) MatchRecord(rec *codec.Record) bool {
 	if rec.IsInnerBatch() && !codec.IsLMQ(s.topic) {
+		batchTag, _ := rec.Property(codec.PropTags)
 		for entry := range innerbatch.Unpack(rec, max(s.from, rec.QueueOffset)) {
-			s.judge(&entry, entry.QueueOffset)
+			s.judge(&entry, entry.QueueOffset, batchTag)
 		}
 	} else {
-		s.judge(rec, rec.OffsetIn(s.topic))
+		s.judge(rec, rec.OffsetIn(s.topic), nil)
 	}
 	return rec.OffsetIn(s.topic) >= s.to
 }
 
-func (s *search) judge(rec *codec.Record, at codec.QueueOffset) {
-	if at >= s.to || matches(s.own, rec) {
+// judge notes a message that own leaves out. The store selects a batch that has a tag of its own by that tag first.
+func (s *search) judge(rec *codec.Record, at codec.QueueOffset, batchTag []byte) {
+	gets := func(f store.MessageFilter) bool {
+		return (len(batchTag) == 0 || f.MatchQueueEntry(codec.TagsCode(batchTag))) && matches(f, rec)
+	}
+	if at >= s.to || gets(s.own) {
 		return
 	}
-	wants := func(other *conn.Subscription) bool { return other.Err == nil && matches(other, rec) }
+	wants := func(other *conn.Subscription) bool { return other.Err == nil && gets(other) }
 	if slices.ContainsFunc(s.members, wants) {
 		s.found = append(s.found, at)
 		return

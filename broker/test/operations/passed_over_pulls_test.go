@@ -80,6 +80,22 @@ func TestPullGetsABatchOfWhichOneMessageMatches(t *testing.T) {
 }
 
 // Clients do not evaluate SQL92. Each message inherits the batch's properties, so the matches may need several responses.
+func TestBatchThatIsSkippedForItsOwnTagCountsAsPassedOver(t *testing.T) {
+	for other, want := range map[string]int64{"A || B": 2, "B": 0} { // the client of B drops what the batch holds
+		twoBrokers(t, "", func(f *fleet) {
+			f.a.RemoveTopic("T")
+			f.a.CreateBatchTopic("T", 1)
+			p := f.memberWith("A")
+			f.memberWith(other)
+			entries := bytes.Repeat(BatchEntry(t, "m", "TAGS\x01A"), 2)
+			Permitted(f, f.a.Do(BatchRequest("T", "TAGS\x01B\x02"+Uniq(wanted), entries)))
+			synctest.Wait() // for the dispatch
+			require.Empty(f, p.PullGroup("g", "T", 0, 0).Body)
+			require.Equal(f, want, f.passedOver(), other)
+		})
+	}
+}
+
 func TestPullGetsExactlyTheMatchingMessagesOfBatches(t *testing.T) {
 	twoBrokers(t, "enablePropertyFilter=true\n", func(f *fleet) {
 		f.a.RemoveTopic("T")
