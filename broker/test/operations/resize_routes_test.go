@@ -52,6 +52,16 @@ func TestShrinkGivesTheProducersOfAllBrokersOneGrace(t *testing.T) {
 	})
 }
 
+// A form sends an empty field, and a Go program leaves it out.
+func TestEmptyGraceIsTheDefault(t *testing.T) {
+	threeMessages(t, func(f *fleet) {
+		f.a.Commit("g", "T", 1, 3)
+		began := time.Now()
+		f.must("topic update", shrinkToOne+" grace=")
+		require.InDelta(f, 57, time.Since(began).Seconds(), 2)
+	})
+}
+
 // The send is in the log before the queue goes, but consumers see it only once the disk has it.
 func TestShrinkKeepsAQueueWhoseLastMessageIsNotShownYet(t *testing.T) {
 	twoBrokers(t, "flushDiskType=SYNC_FLUSH\n", func(f *fleet) {
