@@ -57,6 +57,7 @@ type shared struct {
 	tasks       *tasks.Group
 	inFlight    *tasks.InFlight
 	readers     *tasks.Pool
+	passes      *tasks.Pool
 	durable     *durable.Waiter
 	retries     *retries.Filters
 	server      *rpc.Server
@@ -88,11 +89,14 @@ type services struct {
 // Limits of the pool that serves woken polls from the disk.
 const readerGoroutines, readerQueueLength = 8, 1 << 16
 
+// Limits of the pool in which a slave waits for its master.
+const passGoroutines, passQueueLength = 8, 256
+
 func (b *Broker) buildShared(startMillis int64) {
 	b.self = local.New(b.o.Config, b.store, startMillis)
 	b.self.LacksTables = func() bool { return b.cluster.LacksTables() }
 	b.tasks, b.inFlight = tasks.NewGroup(b.o.Clock), &tasks.InFlight{}
-	b.readers = tasks.NewPool(readerGoroutines, readerQueueLength)
+	b.readers, b.passes = tasks.NewPool(readerGoroutines, readerQueueLength), tasks.NewPool(passGoroutines, passQueueLength)
 	b.buildState()
 	b.durable = durable.New(durable.Options{
 		Clock: b.o.Clock, Config: b.o.Config, InFlight: b.inFlight, Store: b.store, State: b.state.Log,
@@ -354,7 +358,7 @@ func (b *Broker) buildRemoting(h inside.Hooks) {
 		Config: b.o.Config, Log: b.log, Self: b.self, InFlight: b.inFlight, Durable: b.durable, Topics: b.topics,
 		Groups: b.groups, Cold: b.cold, Clients: b.clients, Delivery: b.delivery, Produce: b.produce,
 		Consume: b.consume, Receive: b.receive, Manage: b.manage, Cluster: b.cluster, Server: b.server,
-		Settings: b.remoteSettings(), Statics: b.statics, StaticQueues: b.staticQueues, Mirrors: b.mirrors,
+		Settings: b.remoteSettings(), Statics: b.statics, StaticQueues: b.staticQueues, Mirrors: b.mirrors, Passes: b.passes,
 		Interceptors: h.Interceptors, Access: b.access, Admit: b.admit, PageCacheBusy: h.PageCacheBusy, Retire: b.retire,
 	})
 }

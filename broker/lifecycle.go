@@ -208,6 +208,7 @@ func (b *Broker) Close(ctx context.Context) (err error) {
 func (b *Broker) closeServices() error {
 	b.server.Close()
 	b.readers.Close()
+	b.passes.Close()
 	b.staticQueues.Close()
 	b.stats.Close()
 	b.slow.Close()

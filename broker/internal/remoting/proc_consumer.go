@@ -1,6 +1,7 @@
 package remoting
 
 import (
+	"cmp"
 	"strconv"
 
 	"skylark/broker/internal/admit"
@@ -48,22 +49,26 @@ func needsPassing(cmd *codec.Command) bool {
 	return cmd.Code == codec.ReqConsumerSendMsgBack && fromApacheGo(cmd)
 }
 
-// sendBacks serves a send-back, or passes it on.
+// sendBacks serves a send-back, or passes it on. No send worker waits for the master, since this broker may be the next.
 func (p *consumerProcessor) sendBacks(o *Options) reqtable.Handler {
 	return withHeader(func(r *rpc.Request, h *codec.ConsumerSendMsgBackRequestHeader) response {
 		if !needsPassing(r.Cmd) || !o.Self.IsSlave() {
 			return p.sendBack(r, h)
 		}
-		cmd := *r.Cmd
+		cmd, from, d := r.Cmd.Clone(), r.Conn().RemoteAddr().Addr(), r.Defer()
 		cmd.Language = codec.LanguageJava // package rpc keeps refusals from the Go client
-		switch answer, err := o.Cluster.PassToMaster(&cmd, r.Conn().RemoteAddr().Addr()); {
-		case answer != nil:
-			return failure(answer.Code, answer.Remark).with(protocol.CauseField, answer.Get(protocol.CauseField))
-		case err != nil:
-			return result(err)
+		if !o.Passes.Submit(func() { passedResult(o.Cluster.PassToMaster(cmd, from)).sendDeferred(d) }) {
+			return failure(codec.RespSystemBusy, "too many send-backs wait for the master")
 		}
-		return result(admit.ErrSlave)
+		return deferred
 	})
+}
+
+func passedResult(answer *codec.Command, err error) response {
+	if answer == nil {
+		return result(cmp.Or(err, error(admit.ErrSlave)))
+	}
+	return failure(answer.Code, answer.Remark).with(protocol.CauseField, answer.Get(protocol.CauseField))
 }
 
 func peerOf(r *rpc.Request) clients.Peer {

@@ -38,6 +38,7 @@ type Options struct {
 	Log          *slog.Logger
 	Self         *local.State
 	InFlight     *tasks.InFlight
+	Passes       *tasks.Pool // for the send-backs that a slave takes to its master
 	Durable      *durable.Waiter
 	Statics      *statictopic.Manager
 	StaticQueues *static.Service

@@ -3,6 +3,7 @@ package replication_test
 import (
 	"net/netip"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -109,4 +110,35 @@ func TestFormerMasterPassesOnTheGoClientsSendBack(t *testing.T) {
 	Permitted(t, giveUp(failed, readsRefusals))
 	Permitted(t, giveUp(failed, apache))
 	b.RequireQueue(codec.DLQTopic("g"), 0, "m", "m")
+}
+
+// The slave may be elected at any moment, and then needs its workers for sends.
+func TestSendBacksThatWaitForTheMasterHoldNoSendWorker(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := startVirtualQuorum(t, "sendMessageThreadPoolNums=1\n")
+		master, slave := q.replicas[0], q.replicas[1]
+		master.CreateTopic("T", 1, 6)
+		var failed []codec.PhyOffset
+		for _, text := range []string{"a", "b"} {
+			failed = append(failed, LogOffset(t, master.MustSend("T", 0, "", text)))
+		}
+		master.Cluster.Gate().Hold()
+		var answers []<-chan *codec.Command
+		for _, at := range failed {
+			req := Request(codec.ReqConsumerSendMsgBack,
+				&codec.ConsumerSendMsgBackRequestHeader{Offset: at, Group: "g", DelayLevel: -1}, nil)
+			req.Language, req.Version = codec.LanguageGo, 318
+			answers = append(answers, slave.Begin(req))
+			Elapse(50 * time.Millisecond)
+		}
+		var info body.KVTable
+		slave.MustCall(codec.ReqGetBrokerRuntimeInfo, nil, &info)
+		require.Equal(t, "0", info.Table["sendThreadPoolQueueSize"])
+		require.Empty(t, answers[0])
+		master.Cluster.Gate().Release()
+		for _, answer := range answers {
+			Permitted(t, Await(t, answer))
+		}
+		require.ElementsMatch(t, []string{"a", "b"}, Bodies(t, master.Do(PullRequest("g", codec.DLQTopic("g"), 0, 0, 0))))
+	})
 }
