@@ -121,7 +121,10 @@ func (svc *Service) keepStarts(reg *conn.Registration, added []string) (changed 
 		} else if since == 0 && pulls && slices.Contains(added, r.Topic) {
 			since = reg.Client.LastUpdate
 		}
-		if since == 0 {
+		if since == stale.Always && !pulls && hasBegun(reg.Client.Conn, r.Group, r.Topic) {
+			svc.o.Stale.ClearIdle(r) // it has run through the deletion, so it sends no first pull that would end the entry
+			continue
+		} else if since == 0 {
 			continue
 		}
 		svc.o.OweTopic(insight.Reader{Group: r.Group, Topic: r.Topic, Client: r.ClientID}, since)

@@ -138,6 +138,16 @@ func (st *Starts) Begun(group, topic string, id int32) {
 	st.begun[groupQueue{group, topic, id}] = true
 }
 
+// hasBegun reports whether Begun was called for any queue of a topic.
+func hasBegun(c reactor.Conn, group, topic string) (begun bool) {
+	changeStarts(c, func(st *Starts) {
+		for queue := range st.begun {
+			begun = begun || queue.group == group && queue.topic == topic
+		}
+	})
+	return begun
+}
+
 // Recorded reports whether the consumer is on record as a reader of a physical queue, or no more can be noted.
 func (st *Starts) Recorded(group, topic string, id int32) bool {
 	st.mu.Lock()

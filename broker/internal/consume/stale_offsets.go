@@ -30,6 +30,7 @@ const maxClientIDBytes = stale.MaxClientIDBytes
 // NoteDeletions records where the consumers of some topics stand. It is called before their queues and offsets go.
 func (svc *Service) NoteDeletions(topics []string) {
 	svc.noteUnrecorded()
+	svc.oweNamesakes(topics)
 	for _, name := range topics {
 		pulls := func(group string) bool { _, ok := svc.o.Offsets.QueryPull(group, name, 0); return ok }
 		// Lite topics come in millions, and their pops keep no offsets.
@@ -38,6 +39,30 @@ func (svc *Service) NoteDeletions(topics []string) {
 		}
 	}
 	svc.o.Stale.Save()
+}
+
+// oweNamesakes owes the broadcasting consumers of some deleted topics all messages of the next topics with those names.
+// Their old offsets lead them back only in the queues that both topics have.
+func (svc *Service) oweNamesakes(topics []string) {
+	deleted := map[string]bool{}
+	for _, name := range topics {
+		if !codec.IsLMQ(name) {
+			deleted[name] = true
+		}
+	}
+	if len(deleted) == 0 || svc.o.Self.IsSlave() {
+		return
+	}
+	var owed []stale.Reader
+	for _, r := range svc.o.Stale.TakeIdle(func(r stale.Reader) bool { return deleted[r.Topic] }) {
+		owed = append(owed, r.BeforeTopic())
+	}
+	for _, r := range svc.o.Roster.List("") {
+		if deleted[r.Topic] && r.Client != "" {
+			owed = append(owed, stale.Reader{Group: r.Group, ClientID: r.Client, Topic: r.Topic}.BeforeTopic())
+		}
+	}
+	svc.o.Stale.AddIdle(stale.Always, slices.Values(owed))
 }
 
 // noteUnrecorded tells the table of the reads and deletions that it cannot have seen.

@@ -98,6 +98,19 @@ func (t *Table) SetIdle(r Reader, since int64) {
 	t.changed(name)
 }
 
+// TakeIdle removes the entries that match, and returns their readers. It walks the whole table.
+func (t *Table) TakeIdle(match func(Reader) bool) (taken []Reader) {
+	for r := range t.AllIdle() {
+		if match(r) {
+			taken = append(taken, r)
+		}
+	}
+	for _, r := range taken {
+		t.ClearIdle(r)
+	}
+	return taken
+}
+
 // ClearIdle removes a reader's entry. It waits only if there is one.
 func (t *Table) ClearIdle(r Reader) {
 	if t.IdleSince(r) != 0 {

@@ -1,0 +1,142 @@
+package operations_test
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	. "skylark/broker/internal/brokertest"
+	"skylark/codec"
+	"skylark/codec/body"
+)
+
+// pusher is a run of a broadcasting Java push consumer that has an offset in queue 0 of T, and none in queue 1.
+type pusher struct {
+	*Peer
+	id   string
+	data *body.ConsumerData
+}
+
+func startPusher(t *testing.T, b *Instance, id string, from body.ConsumeFromWhere) pusher {
+	now := time.Now().UnixMilli()
+	c := pusher{b.Dial(), id, Consumer(t, "all", now, "T *")}
+	c.data.MessageModel, c.data.ConsumeType, c.data.ConsumeFromWhere = body.Broadcasting, body.ConsumePassively, from
+	info := &body.ConsumerRunningInfo{SubscriptionSet: c.data.SubscriptionDataSet,
+		MQTable: map[body.MessageQueue]*body.ProcessQueueInfo{b.Self.Queue("T", 0): {},
+			b.Self.Queue("T", 1): {CommitOffset: -1, LastLockTimestamp: now, LastConsumeTimestamp: now}},
+		Properties: map[string]string{body.RunningConsumeType: string(body.ConsumePassively), "consumeFromWhere": string(from),
+			"messageModel": string(body.Broadcasting), body.RunningConsumerStartTimestamp: fmt.Sprint(now)}}
+	c.Serve = func(req *codec.Command) *codec.Command {
+		resp := codec.NewResponse(req, codec.RespSuccess, "")
+		resp.Body, _ = body.Encode(info)
+		return resp
+	}
+	return c
+}
+
+func (c pusher) beat() pusher { c.Beat(c.id, c.data); return c }
+
+// begin asks where the consumer begins queue 1. The default time is half an hour before its creation.
+func (c pusher) begin() codec.QueueOffset {
+	req := Request(codec.ReqGetMaxOffset, &codec.GetMaxOffsetRequestHeader{Topic: "T", QueueID: 1}, nil)
+	if c.data.ConsumeFromWhere == body.FromTimestamp {
+		req = Request(codec.ReqSearchOffsetByTimestamp, &codec.SearchOffsetRequestHeader{Topic: "T", QueueID: 1,
+			Timestamp: time.Now().Add(-30 * time.Minute).UnixMilli()}, nil)
+	}
+	var h codec.OffsetResponseHeader
+	require.NoError(c.T, codec.DecodeHeader(c.Do(req), &h))
+	return h.Offset
+}
+
+func (c pusher) pull(at codec.QueueOffset) *codec.Command {
+	req := PullWith("all", "T", 1, at, func(h *codec.PullMessageHeader) {
+		h.SysFlag, h.SuspendTimeoutMillis = codec.PullFlagSuspend, 15_000
+		h.SubVersion = c.data.SubscriptionDataSet[0].SubVersion
+	})
+	req.Language = codec.LanguageJava
+	return c.Do(req)
+}
+
+// read returns the first messages of queue 1. It calls refused after each pull that fails.
+func (c pusher) read(refused func()) []string {
+	for at, pulls := c.begin(), 0; ; pulls++ {
+		switch answer := c.pull(at); answer.Code {
+		case codec.RespSuccess, codec.RespPullNotFound:
+			return Bodies(c.T, answer)
+		case codec.RespPullRetryImmediately:
+			_, h := c.Pulled(answer)
+			at = h.NextBeginOffset
+		default:
+			require.NotNil(c.T, refused, answer.Remark)
+			refused()
+		}
+		require.Less(c.T, pulls, 20)
+	}
+}
+
+var bothKinds = []body.ConsumeType{body.ConsumePassively, body.ConsumeActively}
+
+// runInQueueZero is a run of the consumer c while T has one queue.
+func (f *fleet) runInQueueZero(kind body.ConsumeType) {
+	f.a.MustSend("T", 0, "", "read")
+	p := f.broadcaster("c", kind).Peer
+	p.Pulled(p.Do(PullWith("all", "T", 0, 0, func(*codec.PullMessageHeader) {})))
+	p.Close()
+	Elapse(10 * time.Second)
+}
+
+// fillQueueOne lets the messages grow too old for a new consumer.
+func (f *fleet) fillQueueOne(b **Instance) {
+	(*b).MustSend("T", 1, "", "first")
+	Elapse(time.Minute)
+	f.later()
+	(*b).MustSend("T", 1, "", "second")
+	Elapse(3 * time.Minute)
+}
+
+var firstAndSecond = []string{"first", "second"}
+
+func TestStoppedBroadcasterGetsTheNewQueuesOfATopicThatWasMadeAgain(t *testing.T) {
+	for name, where := range map[string]func(*fleet) **Instance{
+		"with more queues":  func(f *fleet) **Instance { return &f.a },
+		"on another broker": func(f *fleet) **Instance { return &f.b },
+	} {
+		for _, kind := range bothKinds {
+			t.Run(fmt.Sprint(name, ", ", kind), func(t *testing.T) {
+				twoBrokers(t, "", func(f *fleet) {
+					f.runInQueueZero(kind)
+					f.must("topic delete", "topic=T")
+					b := where(f)
+					(*b).CreateTopic("T", 2, 6)
+					f.fillQueueOne(b)
+					require.Empty(f, restarted{"new", kind, unlisted}.read(f, *b))
+					require.Equal(f, firstAndSecond, restarted{"c", kind, unlisted}.read(f, *b))
+				})
+			})
+		}
+	}
+}
+
+func TestHeirOfABroadcasterThatRanThroughARecreationGetsNoHistory(t *testing.T) {
+	twoBrokers(t, "", func(f *fleet) {
+		f.a.CreateTopic("T", 2, 6)
+		c := startPusher(f.T, f.a, "c", body.FromLastOffset).beat()
+		require.Empty(f, c.read(nil))
+		f.a.RemoveTopic("T")
+		f.a.CreateTopic("T", 2, 6)
+		f.a.MustSend("T", 1, "", "first")
+		require.Equal(f, []string{"first"}, Bodies(f, c.pull(0)))
+		c.beat().Close()
+		Elapse(3 * time.Minute)
+		require.Empty(f, restarted{"c", body.ConsumePassively, noOffset}.read(f, f.a))
+	})
+}
+
+// addQueueWhileStopped owes the consumer c firstAndSecond.
+func (f *fleet) addQueueWhileStopped() {
+	f.runInQueueZero(body.ConsumePassively)
+	f.a.CreateTopic("T", 2, 6)
+	f.fillQueueOne(&f.a)
+}
