@@ -17,7 +17,7 @@ import (
 // listReaders adds the consumers that a replica group has on record for a topic, or with "" for all. The slaves are asked
 // too, because they serve pulls while there is no master. It returns their joint answer.
 func (all broadcastGroups) listReaders(ctx context.Context, l *look, topic string, user *Session) (insight.Readers, error) {
-	req := Request(codec.ReqListReaders, &insight.ReadersHeader{Topic: topic})
+	req := Request(codec.ReqListReaders, &insight.ReadersHeader{Topic: topic, Owed: true})
 	guess := sync.OnceValues(func() (insight.Readers, error) { return l.guessReaders(ctx, topic) })
 	own, err := decodeInsight[insight.Readers](l.Call(ctx, l.master, req))
 	if insight.IsUnsupported(err) {

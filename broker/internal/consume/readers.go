@@ -4,15 +4,20 @@ import (
 	"slices"
 
 	"skylark/broker/internal/clients"
+	"skylark/broker/internal/stale"
 	"skylark/broker/internal/tasks"
 	"skylark/codec"
 	"skylark/internal/shared/insight"
 )
 
-// ListReaders returns the consumers that keep their own offsets in a topic, or with "" in any topic.
-func (svc *Service) ListReaders(topic string) insight.Readers {
-	all := insight.Readers{Gap: svc.o.Roster.HasGap(svc.o.Self.IsSlave())}
-	all.List = slices.DeleteFunc(svc.o.Roster.List(topic), func(r insight.Reader) bool {
+// ListReaders returns the consumers that keep their own offsets in a topic, or with "" in any topic. For owed, see
+// insight.ReadersHeader.
+func (svc *Service) ListReaders(topic string, owed bool) insight.Readers {
+	all := insight.Readers{List: svc.o.Roster.List(topic), Gap: svc.o.Roster.HasGap(svc.o.Self.IsSlave())}
+	if owed {
+		all.List = svc.withOwed(all.List, topic)
+	}
+	all.List = slices.DeleteFunc(all.List, func(r insight.Reader) bool {
 		return svc.o.Topics.Get(r.Topic) == nil || svc.isOnlyUnnamed(r) && len(svc.o.Offsets.Offsets(r.Group, r.Topic)) > 0
 	})
 	inherited, isMaster := svc.o.Roster.Inherited(), !svc.o.Self.IsSlave()
@@ -30,6 +35,21 @@ func (svc *Service) ListReaders(topic string) insight.Readers {
 	recently := svc.o.Clock.Millis() - clients.HeartbeatWaitMillis
 	all.Starting = svc.o.Self.StartMillis > recently && (all.Incomplete || all.Gap) || svc.o.Cluster.ElectedAt() > recently
 	return all
+}
+
+// withOwed leaves out the consumers of a deleted topic, since a deletion ends the wait for them.
+func (svc *Service) withOwed(list []insight.Reader, topic string) []insight.Reader {
+	listed := map[insight.Reader]bool{}
+	for _, r := range list {
+		listed[r] = true
+	}
+	for idle, since := range svc.o.Stale.AllIdle() {
+		r := insight.Reader{Group: idle.Group, Topic: idle.Topic, Client: idle.ClientID}
+		if (topic == "" || r.Topic == topic) && since != stale.Always && !listed[r] {
+			list, listed[r] = append(list, r), true
+		}
+	}
+	return list
 }
 
 // EarlyReaders returns insight.Readers.Early.

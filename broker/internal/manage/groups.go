@@ -6,6 +6,7 @@ import (
 
 	"skylark/broker/internal/history"
 	"skylark/broker/internal/refusal"
+	"skylark/broker/internal/stale"
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/shared/insight"
@@ -43,6 +44,8 @@ func (svc *Service) DeleteGroup(name string, withOffsets bool) (err error) {
 	svc.o.PassedOver.Forget(name)
 	svc.o.Roster.Forget(func(r insight.Reader) bool { return r.Group == name })
 	svc.o.Roster.Save()
+	svc.o.Stale.TakeIdle(func(r stale.Reader) bool { return r.Group == name })
+	svc.o.Stale.Save()
 	svc.history.Forget(history.Key{Group: name})
 	svc.o.Filters.DeleteGroup(name)
 	svc.o.Locks.DeleteGroup(name)

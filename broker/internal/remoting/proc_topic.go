@@ -140,7 +140,7 @@ func (p *topicProcessor) readers(r *rpc.Request, h *insight.ReadersHeader) respo
 		return standardJSON(insight.Readers{Former: slices.DeleteFunc(p.consume.FormerReaders(), hides),
 			Early: slices.DeleteFunc(p.consume.EarlyReaders(), func(e insight.EarlyReader) bool { return hides(e.Reader) })}, nil)
 	}
-	all, hidden := p.consume.ListReaders(h.Topic), map[string]bool{}
+	all, hidden := p.consume.ListReaders(h.Topic, h.Owed), map[string]bool{}
 	for i, reader := range all.List {
 		if _, checked := hidden[reader.Group]; !checked {
 			hidden[reader.Group] = caller.Group(reader.Group, reqtable.Get) != nil

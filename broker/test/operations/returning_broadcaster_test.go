@@ -140,3 +140,35 @@ func (f *fleet) addQueueWhileStopped() {
 	f.a.CreateTopic("T", 2, 6)
 	f.fillQueueOne(&f.a)
 }
+
+func TestDrainWaitsForAStoppedBroadcasterThatHasNeverSeenItsQueues(t *testing.T) {
+	for name, stop := range map[string]func(*fleet){
+		"the topic spreads": func(f *fleet) { f.runInQueueZero(body.ConsumePassively) },
+		"it is older than the topic": func(f *fleet) {
+			f.must("topic delete", "topic=T")
+			beatAndStop(f, f.b, body.ConsumePassively)
+		},
+		"it is older than the topic, and knows only the other broker": func(f *fleet) {
+			f.must("topic delete", "topic=T")
+			beatAndStop(f, f.a, body.ConsumePassively)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			twoBrokers(t, "", func(f *fleet) {
+				const shrink = "topic=T brokers=broker-b queues=1 "
+				Elapse(time.Minute)
+				stop(f)
+				f.b.CreateTopic("T", 2, 6)
+				f.a.CreateTopic("T", 1, 6)
+				f.b.MustSend("T", 1, "", "unread")
+				Elapse(time.Minute)
+				f.b = f.b.Kill()
+				Elapse(time.Minute)
+				f.fails("topic update", shrink, "all/c must return")
+				f.fails("broker retire", "name=broker-b grace=0s wait=5s abandon=T force=true", "all/c must return")
+				f.must("group delete", "group=all")
+				f.must("topic update", shrink)
+			})
+		})
+	}
+}

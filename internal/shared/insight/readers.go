@@ -5,6 +5,8 @@ type ReadersHeader struct {
 	Topic string `ext:"topic"`
 	// Early asks for nothing but Readers.Early and Readers.Former.
 	Early bool `ext:"early"`
+	// Owed adds to Readers.List the broadcasting consumers that are owed messages here, and have yet to come for them.
+	Owed bool `ext:"owed"`
 }
 
 // Readers is the response to SKYLARK_LIST_READERS.
