@@ -7,6 +7,7 @@ import (
 	"skylark/broker/broadcast"
 	"skylark/broker/conn"
 	"skylark/broker/internal/stale"
+	"skylark/broker/topic"
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/shared/insight"
@@ -103,8 +104,8 @@ func (svc *Service) noteBroadcaster(reg *conn.Registration) {
 }
 
 // keepStarts keeps a consumer's start for its next run, wherever it may stop without an offset. That is so in a topic that
-// does not exist yet, and in those that a pull consumer has just added: Java's may take its queues only 20 s after its
-// heartbeat. keepStarts reports whether the table of starts may have changed.
+// does not exist yet, in a new one that it may not read yet, and in those that a pull consumer has just added: Java's may
+// take its queues only 20 s after its heartbeat. keepStarts reports whether the table of starts may have changed.
 func (svc *Service) keepStarts(reg *conn.Registration, added []string) (changed bool) {
 	if !startsAtEnd(reg.From) || len(reg.Client.ID) > stale.MaxClientIDBytes || svc.o.OweTopic == nil || svc.o.Self.IsSlave() {
 		return false
@@ -113,12 +114,13 @@ func (svc *Service) keepStarts(reg *conn.Registration, added []string) (changed 
 	for _, sub := range reg.Subscription {
 		r := stale.Reader{Group: reg.Group, ClientID: reg.Client.ID, Topic: sub.Data.Topic}.BeforeTopic()
 		since, pulls := svc.o.Stale.IdleSince(r), reg.Type == body.ConsumeActively
-		if svc.o.Topics.Get(r.Topic) == nil {
+		t, isNew := svc.o.Topics.Get(r.Topic), since == 0 && slices.Contains(added, r.Topic)
+		if t == nil || isNew && !pulls && svc.isClosed(r.Group, t) {
 			if since == 0 && len(r.Topic) <= codec.MaxTopicLength && !codec.IsRetryTopic(r.Topic) {
 				early = append(early, r)
 			}
 			continue
-		} else if since == 0 && pulls && slices.Contains(added, r.Topic) {
+		} else if isNew && pulls {
 			since = reg.Client.LastUpdate
 		}
 		if since == stale.Always && !pulls && hasBegun(reg.Client.Conn, r.Group, r.Topic) {
@@ -134,6 +136,13 @@ func (svc *Service) keepStarts(reg *conn.Registration, added []string) (changed 
 	}
 	svc.o.Stale.AddIdle(reg.Client.LastUpdate, slices.Values(early))
 	return changed || len(early) > 0
+}
+
+// isClosed reports whether a setting keeps a broadcasting group from reading a topic.
+func (svc *Service) isClosed(group string, t *topic.Topic) bool {
+	g := svc.o.Groups.Get(group)
+	return g != nil && !(g.Config.ConsumeEnable && g.Config.ConsumeBroadcastEnable) || svc.o.Groups.Forbidden(group, t.Name) ||
+		t.Config.Perm&codec.PermRead == 0 || svc.o.Config.Broker().BrokerPermission&codec.PermRead == 0
 }
 
 func startsAtEnd(from body.ConsumeFromWhere) bool {

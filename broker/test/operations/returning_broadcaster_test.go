@@ -134,6 +134,35 @@ func TestHeirOfABroadcasterThatRanThroughARecreationGetsNoHistory(t *testing.T) 
 	})
 }
 
+func TestPushBroadcasterThatRestartsBeforeItMayReadMissesNothing(t *testing.T) {
+	for name, allow := range map[string]func(*fleet, bool){
+		"the group is paused": func(f *fleet, on bool) {
+			f.a.CreateGroup("all", func(g *body.SubscriptionGroupConfig) { g.ConsumeEnable = on })
+		},
+		"the topic is only written": func(f *fleet, on bool) {
+			if f.a.CreateTopic("T", 2, codec.PermWrite); on {
+				f.a.CreateTopic("T", 2, 6)
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			twoBrokers(t, "", func(f *fleet) {
+				f.a.CreateTopic("T", 2, 6)
+				f.a.MustSend("T", 1, "", "old")
+				Elapse(3 * time.Minute)
+				allow(f, false)
+				c := startPusher(f.T, f.a, "c", body.FromLastOffset).beat()
+				require.Equal(f, codec.RespNoPermission, c.pull(c.begin()).Code)
+				f.fillQueueOne(&f.a)
+				allow(f, true)
+				require.Equal(f, firstAndSecond, restarted{"c", body.ConsumePassively, noOffset}.read(f, f.a))
+				Elapse(3 * time.Minute)
+				require.Empty(f, restarted{"c", body.ConsumePassively, noOffset}.read(f, f.a), "it has begun since")
+			})
+		})
+	}
+}
+
 // addQueueWhileStopped owes the consumer c firstAndSecond.
 func (f *fleet) addQueueWhileStopped() {
 	f.runInQueueZero(body.ConsumePassively)
