@@ -107,7 +107,8 @@ func (svc *Service) noteBroadcaster(reg *conn.Registration) {
 // does not exist yet, in a new one that it may not read yet, and in those that a pull consumer has just added: Java's may
 // take its queues only 20 s after its heartbeat. keepStarts reports whether the table of starts may have changed.
 func (svc *Service) keepStarts(reg *conn.Registration, added []string) (changed bool) {
-	if !startsAtEnd(reg.From) || len(reg.Client.ID) > stale.MaxClientIDBytes || svc.o.OweTopic == nil || svc.o.Self.IsSlave() {
+	maySkip := startsAtEnd(reg.From) || reg.From == body.FromTimestamp && reg.Type == body.ConsumePassively
+	if !maySkip || len(reg.Client.ID) > stale.MaxClientIDBytes || svc.o.OweTopic == nil || svc.o.Self.IsSlave() {
 		return false
 	}
 	var early []stale.Reader

@@ -130,10 +130,20 @@ func (q *Pull) reportedStart(pull clients.FirstPull, physical int32) (since int6
 		st.StoreTimeOf(topic, physical, 0) >= min(pull.Horizon, start.SinceIfNew):
 		since = min(since, start.SinceIfNew)
 	}
-	if id, _ := q.position(); pull.AtEnd && clients.Reported(q.Conn, q.group.Name, topic).Stored[id] <= 0 {
+	if q.choseStart(pull) {
 		since = min(since, cmp.Or(q.idleSince(), never))
 	}
 	return since, outcome, false
+}
+
+// choseStart reports whether a first pull is at the queue's end or at a time because the consumer has no offset.
+func (q *Pull) choseStart(pull clients.FirstPull) bool {
+	if q.relayed() { // its report has gone to the former master
+		return !q.Stored || pull.AtEnd
+	}
+	id, _ := q.position()
+	stored := clients.Reported(q.Conn, q.group.Name, q.topic.Name).Stored[id]
+	return stored < 0 || stored == 0 && pull.AtEnd
 }
 
 // beginBroadcast leads a broadcasting consumer's first pull of a queue back to the first message since its start.

@@ -170,6 +170,29 @@ func (f *fleet) addQueueWhileStopped() {
 	f.fillQueueOne(&f.a)
 }
 
+func TestStoppedBroadcasterThatBeginsByTimeGetsAllOfAnAddedQueue(t *testing.T) {
+	twoBrokers(t, "", func(f *fleet) {
+		f.addQueueWhileStopped()
+		require.Equal(f, []string{"second"}, startPusher(f.T, f.a, "new", body.FromTimestamp).beat().read(nil))
+		require.Equal(f, firstAndSecond, startPusher(f.T, f.a, "c", body.FromTimestamp).beat().read(nil))
+	})
+}
+
+func TestStoppedBroadcasterGetsAllOfAnAddedQueueThroughAFormerMaster(t *testing.T) {
+	g, a, _, next := StartQuorum(t, "")
+	a.CreateTopic("T", 1, 6)
+	first := startPusher(t, a, "c", body.FromLastOffset).beat()
+	first.Pulled(first.Do(PullWith("all", "T", 0, 0, func(*codec.PullMessageHeader) {})))
+	first.Close()
+	a.CreateTopic("T", 2, 6)
+	a.MustSend("T", 1, "", "first")
+	_, err := g.HandOver(3)
+	require.NoError(t, err)
+	g.InSync(next, 3)
+	c := startPusher(t, a, "c", body.FromLastOffset).beat()
+	require.Equal(t, []string{"first"}, c.read(func() { c.beat() }))
+}
+
 func TestDrainWaitsForAStoppedBroadcasterThatHasNeverSeenItsQueues(t *testing.T) {
 	for name, stop := range map[string]func(*fleet){
 		"the topic spreads": func(f *fleet) { f.runInQueueZero(body.ConsumePassively) },
