@@ -91,6 +91,8 @@ type FirstPull struct {
 	Unchecked bool
 	// Horizon is the earliest time in ms to which a report can lead it back. It stays the same while the pull is repeated.
 	Horizon int64
+	// FirstAt is the time in ms at which the pull first came.
+	FirstAt int64
 	// MayHaveBegun says that the broker may have forgotten an earlier pull.
 	MayHaveBegun bool
 }
@@ -110,7 +112,8 @@ func (st *Starts) First(group, topic string, id int32, at codec.QueueOffset, now
 	p := putBounded(st, st.positions, queue)
 	p.firstPullAt, at = cmp.Or(p.firstPullAt, now), min(at, cmp.Or(p.unchecked, at))
 	return FirstPull{HeartbeatAt: s.millis, AtEnd: ends.include(at) || ends.remote, NewQueue: id >= s.queues, Added: s.added,
-		From: at, Unchecked: p.unchecked > 0, Horizon: p.firstPullAt - maxDiscoveryMillis, MayHaveBegun: st.forgetful}, true
+		From: at, Unchecked: p.unchecked > 0, Horizon: p.firstPullAt - maxDiscoveryMillis, FirstAt: p.firstPullAt,
+		MayHaveBegun: st.forgetful}, true
 }
 
 // NoteUnchecked records a pull of a group that has sent no heartbeat, in case it is the first one of a new broadcaster.

@@ -162,6 +162,15 @@ func (q *Pull) beginBroadcast(starts *clients.Starts, members *conn.Consumers) (
 			return outcome, true
 		}
 	}
+	if pull.AtEnd && q.MayBeSDK && q.Forwarded == 0 && members != nil && !members.Has(q.Conn) {
+		// It may be any of the members that are owed earlier messages. Its heartbeat will tell.
+		if owed := q.svc.o.Stale.EarliestIdle(q.reader()); owed != 0 && owed < since && owed <= lastSkipped {
+			if since = owed; q.Millis-pull.FirstAt < clients.HeartbeatWaitMillis {
+				_, outcome = q.refuse(codec.RespSubscriptionNotExist, awaitsHeartbeat, 0)
+				return outcome, true
+			}
+		}
+	}
 	if pull.HeartbeatAt > 0 && (pull.NewQueue || pull.AtEnd && !q.hasBegin) {
 		since = min(since, pull.HeartbeatAt)
 	}

@@ -47,12 +47,12 @@ func (r Reader) name() string {
 // IdleSince returns the time in ms since which a reader has got nothing, or 0. It does not wait.
 func (t *Table) IdleSince(r Reader) int64 { return t.millisOf(r.name()) }
 
-// EarliestIdle is the earliest IdleSince of a group's consumers in a queue. It walks the whole table.
+// EarliestIdle is the earliest IdleSince of a group's consumers in a queue, or before its topic. It walks the whole table.
 func (t *Table) EarliestIdle(r Reader) (since int64) {
 	r.ClientID = ""
-	prefix := r.name()
+	idle, early := r.name(), r.BeforeTopic().name()
 	for name, entry := range t.topics.All() {
-		if strings.HasPrefix(name, prefix) && (since == 0 || entry.Millis() < since) {
+		if (strings.HasPrefix(name, idle) || strings.HasPrefix(name, early)) && (since == 0 || entry.Millis() < since) {
 			since = entry.Millis()
 		}
 	}

@@ -178,6 +178,21 @@ func TestStoppedBroadcasterThatBeginsByTimeGetsAllOfAnAddedQueue(t *testing.T) {
 	})
 }
 
+// Java's start() sends no heartbeat while another one is under way.
+func TestStoppedBroadcasterThatPullsBeforeItsHeartbeatGetsAllOfAnAddedQueue(t *testing.T) {
+	twoBrokers(t, "", func(f *fleet) {
+		f.addQueueWhileStopped()
+		startPusher(f.T, f.a, "other", body.FromLastOffset).beat()
+		require.Equal(f, firstAndSecond, startPusher(f.T, f.a, "silent", body.FromLastOffset).read(func() {
+			Elapse(3 * time.Second)
+		}))
+		fresh := startPusher(f.T, f.a, "new", body.FromLastOffset)
+		require.Empty(f, fresh.read(func() { fresh.beat() }))
+		c := startPusher(f.T, f.a, "c", body.FromLastOffset)
+		require.Equal(f, firstAndSecond, c.read(func() { c.beat() }))
+	})
+}
+
 func TestStoppedBroadcasterGetsAllOfAnAddedQueueThroughAFormerMaster(t *testing.T) {
 	g, a, _, next := StartQuorum(t, "")
 	a.CreateTopic("T", 1, 6)
