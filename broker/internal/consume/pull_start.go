@@ -188,15 +188,17 @@ func (q *Pull) beginBroadcast(starts *clients.Starts, members *conn.Consumers) (
 		q.refused = true
 		return q.moveTo(start, store.GetNoMatchedMessage), true
 	}
-	q.svc.noteBegun(starts, group, q.reader())
+	q.svc.noteBegun(starts, group, q.reader(), q.Forwarded != 0)
 	q.noteLacksOffset(pull, members)
 	return outcome, false
 }
 
 // noteBegun ends the checks of a consumer's start in a queue. It waits if the queue was added while the consumer was away.
-func (svc *Service) noteBegun(starts *clients.Starts, starter string, r stale.Reader) {
-	if starts.Begun(starter, r.Topic, r.QueueID); !svc.o.Self.IsSlave() {
-		svc.o.Stale.ClearIdle(r)
+func (svc *Service) noteBegun(starts *clients.Starts, starter string, r stale.Reader, forwarded bool) {
+	if starts.Begun(starter, r.Topic, r.QueueID); svc.o.Self.IsSlave() {
+		return
+	}
+	if svc.o.Stale.ClearIdle(r); !forwarded { // else the topic's entry may still stand for the other queues
 		svc.o.Stale.ClearIdle(r.BeforeTopic())
 	}
 }
@@ -234,7 +236,7 @@ func (q *Pull) beginStatic() (outcome pullOutcome, done bool) {
 		since = min(since, pull.HeartbeatAt)
 	}
 	if since == never || end <= 0 {
-		svc.noteBegun(starts, group, reader)
+		svc.noteBegun(starts, group, reader, q.Forwarded != 0)
 		q.noteLacksOffset(pull, members)
 		return outcome, false
 	}
@@ -242,7 +244,7 @@ func (q *Pull) beginStatic() (outcome pullOutcome, done bool) {
 	return q.answerStart(since, func(at codec.QueueOffset) codec.QueueOffset {
 		if at >= pull.From {
 			at = end
-			svc.noteBegun(starts, group, reader)
+			svc.noteBegun(starts, group, reader, peer.Forwarded != 0)
 		}
 		if pull.AtEnd { // else the offset may still be one of a deleted topic
 			svc.NoteAnswer(peer, queue.Topic, id, at)

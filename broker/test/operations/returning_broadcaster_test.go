@@ -50,8 +50,10 @@ func (c pusher) begin() codec.QueueOffset {
 	return h.Offset
 }
 
-func (c pusher) pull(at codec.QueueOffset) *codec.Command {
-	req := PullWith("all", "T", 1, at, func(h *codec.PullMessageHeader) {
+func (c pusher) pull(at codec.QueueOffset) *codec.Command { return c.pullQueue(1, at) }
+
+func (c pusher) pullQueue(id int, at codec.QueueOffset) *codec.Command {
+	req := PullWith("all", "T", id, at, func(h *codec.PullMessageHeader) {
 		h.SysFlag, h.SuspendTimeoutMillis = codec.PullFlagSuspend, 15_000
 		h.SubVersion = c.data.SubscriptionDataSet[0].SubVersion
 	})
@@ -238,4 +240,20 @@ func TestDrainWaitsForAStoppedBroadcasterThatHasNeverSeenItsQueues(t *testing.T)
 			})
 		})
 	}
+}
+
+// A proxy sends a client's heartbeats only to the broker that it takes for the master.
+func TestBroadcasterThatIsOlderThanItsTopicGetsAllThroughAFormerMaster(t *testing.T) {
+	g, a, _, next := StartQuorum(t, "")
+	a.RemoveTopic("T")
+	startPusher(t, a, "c", body.FromLastOffset).beat().Close()
+	a.CreateTopic("T", 2, 6)
+	a.MustSend("T", 0, "", "other queue")
+	a.MustSend("T", 1, "", "first")
+	_, err := g.HandOver(3)
+	require.NoError(t, err)
+	g.InSync(next, 3)
+	c := startPusher(t, a, "c", body.FromLastOffset).beat()
+	a.Eventually(func() bool { return c.pullQueue(0, 0).Code == codec.RespSuccess })
+	require.Equal(t, []string{"first"}, c.read(func() { c.beat() }))
 }
