@@ -122,6 +122,7 @@ func (m *ConsumerManager) Register(r Registration, notify bool) (resend bool, er
 	c.consumeType, c.from = r.Type, r.From
 	model := cmp.Or(r.Model, body.Clustering)
 	if model != c.Model() {
+		c.mixed.Store(len(c.clients) > 1)
 		c.model.Store(&model)
 	}
 	resend = r.Fingerprint != 0 && c.fingerprint != 0 && c.fingerprint != r.Fingerprint

@@ -39,6 +39,7 @@ type Consumers struct {
 	Group string
 	subs  atomic.Pointer[map[string]*Subscription]
 	model atomic.Pointer[body.MessageModel]
+	mixed atomic.Bool // its members have had different models
 	own   memberFilters
 
 	mu          sync.Mutex
@@ -71,6 +72,18 @@ func (c *Consumers) Subscriptions() map[string]*Subscription { return *c.subs.Lo
 
 // Broadcasting tells that every member gets every message.
 func (c *Consumers) Broadcasting() bool { return *c.model.Load() == body.Broadcasting }
+
+// BroadcastsOn is Broadcasting for one member, whose model may not be that of the last heartbeat while a group changes it.
+func (c *Consumers) BroadcastsOn(conn reactor.Conn) bool {
+	if c.mixed.Load() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		if cl := c.clients[conn.ID()]; cl != nil {
+			return cl.broadcasts
+		}
+	}
+	return c.Broadcasting()
+}
 
 // AllBroadcast reports whether every member has said that it broadcasts. Broadcasting follows only the last heartbeat.
 func (c *Consumers) AllBroadcast() bool {

@@ -44,7 +44,7 @@ func (svc *Service) AskStart(h *codec.PullMessageHeader, from reactor.Conn, mayB
 			Version: h.SubVersion, MayBeSDK: mayBeSDK, Lite: h.SysFlag&codec.PullFlagLitePull != 0}
 	}
 	switch {
-	case s == nil, members != nil && !members.Broadcasting(), h.Physical, h.SysFlag&codec.PullFlagSuspend == 0,
+	case s == nil, members != nil && !members.BroadcastsOn(from), h.Physical, h.SysFlag&codec.PullFlagSuspend == 0,
 		max(len(h.Topic), len(h.ConsumerGroup)) > codec.MaxRetryTopicLength, len(h.ProxyForwardClientID) > 0:
 		return false
 	case h.SysFlag&codec.PullFlagLitePull != 0:
@@ -144,7 +144,7 @@ func (s *Session) RelayedStarts() *Starts {
 // DescribeMember describes the sender of a pull that is forwarded.
 func (svc *Service) DescribeMember(h *codec.PullMessageHeader, from reactor.Conn) Member {
 	m := Member{Filter: svc.filterToForward(h, from)}
-	if members := svc.members.Lookup(h.ConsumerGroup); members != nil && !members.Broadcasting() {
+	if members := svc.members.Lookup(h.ConsumerGroup); members != nil && !members.BroadcastsOn(from) {
 		return m
 	} else if members != nil {
 		m.Broadcaster = members.IDOf(from)

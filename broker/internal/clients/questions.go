@@ -155,7 +155,7 @@ func (svc *Service) Ask(q Question, done func()) bool {
 func (svc *Service) isAwaited(s *Session, q Question) bool {
 	members := svc.members.Get(q.Group)
 	return s.IsSDK(q.MayBeSDK, svc.o.Clock) &&
-		(members == nil || members.Broadcasting() && (q.Lite || !choosesOffsets(members, q.Conn)))
+		(members == nil || members.BroadcastsOn(q.Conn) && (q.Lite || !choosesOffsets(members, q.Conn)))
 }
 
 func (svc *Service) request(s *Session, r *report, q Question) {

@@ -202,7 +202,7 @@ func (q *Pull) updateIdle(starts *clients.Starts) bool {
 // mayBroadcast is also true before the first heartbeat, for which a lite pull consumer does not wait.
 func (q *Pull) mayBroadcast() bool {
 	members := q.svc.o.Consumers.Get(q.group.Name)
-	return members == nil || members.Broadcasting()
+	return members == nil || members.BroadcastsOn(q.Conn)
 }
 
 // noteNext follows the answers to a lite pull consumer.

@@ -39,7 +39,7 @@ func (q *Pull) awaitEntry() (outcome pullOutcome, done bool) {
 		return outcome, false
 	}
 	members := svc.o.Consumers.Get(q.group.Name)
-	broadcasts := members != nil && members.Broadcasting() ||
+	broadcasts := members != nil && members.BroadcastsOn(q.Conn) ||
 		members == nil && svc.o.Roster.HasNamed(q.group.Name, q.topic.Name)
 	if !broadcasts && !q.isLite() {
 		if members == nil {

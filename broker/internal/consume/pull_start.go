@@ -87,7 +87,7 @@ func (q *Pull) broadcastState() (*clients.Starts, *conn.Consumers) {
 		return clients.SessionOf(q.Conn).RelayedStarts(), nil
 	}
 	if starts := q.starts(); q.first && starts != nil {
-		if members := q.svc.o.Consumers.Get(q.group.Name); members != nil && members.Broadcasting() {
+		if members := q.svc.o.Consumers.Get(q.group.Name); members != nil && members.BroadcastsOn(q.Conn) {
 			return starts, members
 		}
 	}

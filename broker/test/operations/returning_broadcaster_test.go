@@ -257,3 +257,16 @@ func TestBroadcasterThatIsOlderThanItsTopicGetsAllThroughAFormerMaster(t *testin
 	a.Eventually(func() bool { return c.pullQueue(0, 0).Code == codec.RespSuccess })
 	require.Equal(t, []string{"first"}, c.read(func() { c.beat() }))
 }
+
+// A group has the model of its last heartbeat, so that changes back and forth during such a deploy.
+func TestBroadcasterMissesNothingWhileItsGroupChangesItsModel(t *testing.T) {
+	twoBrokers(t, "", func(f *fleet) {
+		old := f.a.Dial()
+		c := startPusher(f.T, f.a, "c", body.FromLastOffset).beat()
+		f.a.CreateTopic("T", 2, 6)
+		f.a.MustSend("T", 1, "", "first")
+		Elapse(time.Second)
+		old.Beat("old", Consumer(f, "all", 1, "T *"))
+		require.Equal(f, []string{"first"}, c.read(nil))
+	})
+}
