@@ -92,8 +92,33 @@ func merge(d, old *body.TopicQueueMappingDetail, force bool) (*body.TopicQueueMa
 		if !ok {
 			return nil, fmt.Errorf("%w: logical queue %d of %s is another one than before", ErrInvalid, id, d.Topic)
 		}
+		keepOwn(d, id, was)
 	}
 	return d, nil
+}
+
+// keepOwn puts back this broker's segments that a later leader has dropped from a queue's list. They were empty then, but
+// delayed messages and transactions may still arrive in them, and only the list tells where those belong.
+func keepOwn(d *body.TopicQueueMappingDetail, id int32, was []item) {
+	for _, old := range was {
+		now := d.HostedQueues[id]
+		i := slices.IndexFunc(now, func(it item) bool { return it.Gen >= old.Gen })
+		if i < 0 || old.BrokerName != d.BrokerName || usesQueue(d, old.QueueID) {
+			continue
+		}
+		if with := slices.Insert(slices.Clone(now), i, old); disorder(with) == "" { // a forced list may be unrelated
+			d.HostedQueues[id] = with
+		}
+	}
+}
+
+func usesQueue(d *body.TopicQueueMappingDetail, physical int32) bool {
+	for _, items := range d.HostedQueues {
+		if slices.ContainsFunc(items, func(it item) bool { return it.BrokerName == d.BrokerName && it.QueueID == physical }) {
+			return true
+		}
+	}
+	return false
 }
 
 // mergeQueue keeps what is settled. mqadmin also sends the outdated lists of former leaders, with offsets computed anew.
