@@ -25,3 +25,16 @@ func TestTimerFollowsAQueueThatReturnsWithoutItsSegment(t *testing.T) {
 		require.Equal(f, []string{"200:late"}, c.Read(c.A, 100))
 	})
 }
+
+func TestLateMessageIsNoDuplicateOfItself(t *testing.T) {
+	twoBrokers(t, "duplicateSuppressionEnable=true\n", func(f *fleet) {
+		c := StaticClusterOf(f.T, f.a, f.b)
+		c.A.MustSend("T", 1, TimedProps("id", 20*time.Second), "late")
+		c.BeginMove(c.A, c.B)
+		c.Place(c.B, 100)
+		c.BeginMove(c.B, c.A)
+		c.Place(c.A, 200)
+		Elapse(30 * time.Second)
+		require.Equal(f, []string{"200:late"}, c.Read(c.A, 200))
+	})
+}
