@@ -142,7 +142,8 @@ func (svc *Service) resend(rec *codec.Record, logicalID int32) error {
 	if err != nil {
 		return err
 	}
-	if client.IsStored(answer.Code) {
+	// A failover can take a copy that has timed out. A master without a slave would only store another one at each attempt.
+	if answer.Code == codec.RespSlaveNotAvailable {
 		return nil
 	}
 	return client.Check(req, answer)

@@ -1,12 +1,15 @@
 package operations_test
 
 import (
+	"net/netip"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	. "skylark/broker/internal/brokertest"
+	"skylark/codec"
+	"skylark/reactor/mem"
 )
 
 // The next leader drops the empty first segment, so the list that comes back to its broker lacks it.
@@ -36,5 +39,25 @@ func TestLateMessageIsNoDuplicateOfItself(t *testing.T) {
 		c.Place(c.A, 200)
 		Elapse(30 * time.Second)
 		require.Equal(f, []string{"200:late"}, c.Read(c.A, 200))
+	})
+}
+
+func TestLateMessageOutlastsAFailoverOfTheLeader(t *testing.T) {
+	twoQuorums(t, 0, func(m *staticModel) {
+		c := m.c
+		Permitted(m.T, c.B.UpdateConfig("slaveTimeout=200\nsyncFlushTimeout=200"))
+		half := c.A.MustSend("T", 1, HalfProps("pg"), "late")
+		c.BeginMove(c.A, c.B)
+		c.Place(c.B, 100)
+		Elapse(4 * time.Second)
+		ha := c.B.HAAddr().String()
+		c.B.Net.SetHook(func(from, _ netip.AddrPort, _ int) mem.Fate { return mem.Fate{Lost: from.String() == ha} })
+		c.A.MustCall(codec.ReqEndTransaction, &codec.EndTransactionRequestHeader{ProducerGroup: "pg",
+			CommitLogOffset: LogOffset(m.T, half), CommitOrRollback: codec.SysFlagTransactionCommit}, nil)
+		Elapse(1500 * time.Millisecond)
+		m.failOver(1, func() {})
+		Elapse(40 * time.Second)
+		got, _ := c.B.PullOn(1, 100)
+		require.Contains(m, got, "late")
 	})
 }
