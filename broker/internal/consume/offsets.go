@@ -35,7 +35,7 @@ func (svc *Service) commit(c clients.Peer, h *codec.UpdateConsumerOffsetRequestH
 	}
 	stale := svc.checkCommit(c, h, oneway)
 	defer svc.o.Resets.Enter(queueOf(h)).Leave()
-	if svc.undoesReset(c, h, oneway) {
+	if svc.leaveSegment(h); svc.undoesReset(c, h, oneway) {
 		return ErrOffsetReset
 	} else if stale != nil {
 		return stale

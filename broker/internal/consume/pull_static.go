@@ -163,6 +163,20 @@ func (svc *Service) CommitLogical(c clients.Peer, queue *statictopic.Queue, h co
 	})
 }
 
+// leaveSegment ends a reset to the end of a queue that a move has left behind, once the group commits that end. No pull
+// comes for such a reset, so it would strike a later seek.
+func (svc *Service) leaveSegment(h *codec.UpdateConsumerOffsetRequestHeader) {
+	m := svc.o.Statics.Mappings()[h.Topic]
+	if m == nil {
+		return
+	}
+	at, _ := svc.o.Offsets.Query(h.ConsumerGroup, h.Topic, h.QueueID)
+	if _, retired := m.Retired[h.QueueID]; retired && min(at, h.CommitOffset) >= svc.o.Store.MaxOffset(h.Topic, h.QueueID) &&
+		!svc.o.Resets.LeadsBack(queueOf(h), anyone()) {
+		svc.o.Offsets.TakeReset(h.Topic, h.ConsumerGroup, h.QueueID)
+	}
+}
+
 // answerLater runs fill where it may wait for other brokers. The result is an error unless fill sets a code.
 func (q *Pull) answerLater(fill func(*Result)) pullOutcome {
 	if q.Oneway {

@@ -194,6 +194,7 @@ func (svc *Service) Behind(physical pop.GroupQueue, at codec.QueueOffset, millis
 		return nil
 	}
 	q := m.ByHead[physical.QueueID]
+	from, known := svc.realign(q, physical.Group)
 	if at != codec.QueueOffset(q.Head.StartOffset) {
 		return nil
 	}
@@ -211,7 +212,7 @@ func (svc *Service) Behind(physical pop.GroupQueue, at codec.QueueOffset, millis
 	if !behind {
 		return nil
 	}
-	if from, known := svc.realign(q, physical.Group); known {
+	if known {
 		return &resets.Back{From: from, To: to}
 	}
 	return &resets.Back{From: -1, To: to}

@@ -477,3 +477,17 @@ func TestResetToAfterAMoveReplaysNothingBeforeIt(t *testing.T) {
 		}
 	})
 }
+
+func TestResetToTheEndStrikesNoLaterSeek(t *testing.T) {
+	for _, committed := range []codec.QueueOffset{1, 101} {
+		afterAMove(t, func(f *fleet, c *StaticCluster) {
+			c.B.Commit("g", "T", 1, committed)
+			resetBoth(c, -1)
+			c.B.PullOn(1, 101)
+			c.B.PullOn(1, 101)
+			c.B.Commit("g", "T", 1, 101)
+			got, _ := c.B.PullOn(1, 0)
+			require.Equal(f, []string{"a", "b", "c", "d"}, got)
+		})
+	}
+}
