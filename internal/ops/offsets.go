@@ -149,7 +149,7 @@ func (s *Session) ResetOffsets(ctx context.Context, a *ResetArgs) (*Plan, error)
 		p.Offsets = append(p.Offsets, changes...)
 		action := s.textf("reset group %s in %d queues of %s", a.Group, len(changes), a.Topic)
 		p.add(r.Broker.String(), action, func(ctx context.Context) (string, error) {
-			return "", s.reset(ctx, r.Broker, a, millis, changes)
+			return "", s.reset(ctx, r.Broker, a, millis, changes, r.Value.Mapped)
 		})
 	}
 	if known == 0 {
@@ -216,7 +216,9 @@ func (s *Session) previewReset(ctx context.Context, a *ResetArgs, q Queue, milli
 }
 
 // reset sets exactly the previewed offsets where the broker can do that. Others can only send all queues to a time.
-func (s *Session) reset(ctx context.Context, b Broker, a *ResetArgs, millis int64, changes []OffsetChange) error {
+// mapped is that of insight.Group.
+func (s *Session) reset(ctx context.Context, b Broker, a *ResetArgs, millis int64, changes []OffsetChange, mapped bool,
+) error {
 	h := codec.ResetOffsetRequestHeader{Topic: a.Topic, Group: a.Group, QueueID: -1, Timestamp: millis, IsForce: !a.OnlyBack}
 	send := func() error {
 		_, err := s.Call(ctx, b, Request(codec.ReqInvokeBrokerToResetOffset, &h))
@@ -224,6 +226,11 @@ func (s *Session) reset(ctx context.Context, b Broker, a *ResetArgs, millis int6
 	}
 	settings, unknown := s.BrokerSettings(ctx, b)
 	inBroker := settings["useServerSideResetOffset"] == "true"
+	if !inBroker && mapped { // a commit would not take the group back in the later segments of a static topic's queue
+		logical := &codec.TopicRequestHeader{TopicHeader: codec.TopicHeader{Logical: new(true)}, Topic: a.Topic}
+		share, _ := Decode[topicShare](s.Call(ctx, b, Request(codec.ReqGetTopicConfig, logical)))
+		inBroker = share.MappingDetail != nil
+	}
 	members, err := s.Connections(ctx, b, a.Group)
 	switch {
 	case err != nil:

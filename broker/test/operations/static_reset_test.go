@@ -491,3 +491,14 @@ func TestResetToTheEndStrikesNoLaterSeek(t *testing.T) {
 		})
 	}
 }
+
+func TestResetOfOneQueueCrossesAMoveWithoutServerSideResets(t *testing.T) {
+	twoBrokers(t, "useServerSideResetOffset=false\n", func(f *fleet) {
+		c := moveWithBacklog(StaticClusterOf(f.T, f.a, f.b))
+		Elapse(2 * time.Second)
+		c.B.Commit("g", "T", 1, 101)
+		f.target.Broker = "broker-a"
+		f.must("group reset", "group=g topic=T queue=0 toOffset=1")
+		require.Equal(f, []string{"b", "c", "d"}, resume(f.T, c.B))
+	})
+}
