@@ -177,12 +177,13 @@ type Progress struct {
 	// ByKey is nil unless the queue is consumed in order by key.
 	ByKey *insight.KeyOrder `json:"byKey,omitempty" table:"-"`
 
-	// These five are those of insight.Queue.
+	// These six are those of insight.Queue.
 	unreadable   bool
 	damaged      bool
 	awaitsCommit bool
 	delivered    codec.QueueOffset
 	firstUnacked *codec.QueueOffset
+	segment      *insight.Segment
 	// busy says that a consumer has unfinished messages. The owner's word counts, or else the broker's.
 	busy bool
 	// firstHeld is the oldest of these, if a concurrent owner has told it.
@@ -201,7 +202,7 @@ func progressOf(broker string, q insight.Queue, knowsOwners bool) Progress {
 		Popped: q.Popped, PassedOver: q.PassedOver, ByKey: q.ByKey, stalled: time.Duration(q.StalledMillis) * time.Millisecond}
 	p.unreadable, p.delivered, p.firstUnacked, p.busy = q.Unreadable, q.Delivered, q.FirstUnacked, p.InFlight > 0
 	p.awaited = knowsOwners && p.Ordered && p.busy && (q.FirstUnacked == nil || *q.FirstUnacked == q.Committed)
-	p.awaitsCommit, p.damaged = q.AwaitsCommit, q.Damaged
+	p.awaitsCommit, p.damaged, p.segment = q.AwaitsCommit, q.Damaged, q.Segment
 	return p
 }
 

@@ -124,8 +124,25 @@ func (s *Session) applyReports(g *Group, reports []*body.ConsumerRunningInfo) {
 	}
 }
 
+// reported returns what a member says of the queue, or nil. It names a static topic's logical queues and offsets.
+func (p *Progress) reported(info *body.ConsumerRunningInfo) *body.ProcessQueueInfo {
+	s := p.segment
+	if s == nil || info.MQTable[s.Queue] == nil {
+		return info.MQTable[p.key()]
+	}
+	held := *info.MQTable[s.Queue]
+	if s.Logical < 0 || max(held.CommitOffset, held.CachedMsgMinOffset, held.TransactionMsgMin) < s.Logical {
+		return &body.ProcessQueueInfo{Dropped: held.Dropped, Locked: held.Locked} // it is still in an earlier segment
+	}
+	held.CommitOffset += s.Physical - s.Logical
+	if held.CachedMsgMinOffset += s.Physical - s.Logical; held.CachedMsgMinOffset >= int64(p.End) {
+		held.CachedMsgCount = 0 // they are in a later one
+	}
+	return &held
+}
+
 func (p *Progress) applyReport(clientID string, info *body.ConsumerRunningInfo) {
-	held := info.MQTable[p.key()]
+	held := p.reported(info)
 	if p.Popped = p.Popped || len(info.MQPopTable) > 0 && !codec.IsRetryTopic(p.Topic); p.Popped {
 		return
 	}

@@ -8,6 +8,7 @@ import (
 	"skylark/broker/internal/refusal"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/shared/insight"
 )
 
 // Assign returns the queues of a client. A broadcasting consumer gets all, and others get their share. If there is no
@@ -67,12 +68,8 @@ func (svc *Service) assignable(topicName string, mode body.MessageRequestMode) (
 // these are never read.
 func logicalQueues(route *body.TopicRouteData, topicName string) (out []body.MessageQueue) {
 	for _, info := range route.TopicQueueMappingByBroker {
-		scope := info.Scope
-		if scope == codec.MetadataScopeGlobal {
-			scope = strings.TrimPrefix(scope, "__")
-		}
 		for id := int32(len(out)); id < min(info.TotalQueues, maxLogicalQueues); id++ {
-			out = append(out, body.MessageQueue{BrokerName: codec.LogicalQueueBrokerPrefix + scope, QueueID: id, Topic: topicName})
+			out = append(out, insight.LogicalQueue(topicName, info.Scope, id))
 		}
 	}
 	return out

@@ -262,9 +262,13 @@ func (svc *Service) InspectGroup(h *insight.GroupHeader) (*insight.Group, error)
 	}
 	expiry, keysLeft, open := svc.Expiries(), maxBlockedKeys, svc.Unacked(h.Group, h.From)
 	later := sync.OnceValue(func() unacked { return svc.Unacked(h.Group, h.From+1) })
+	var segments map[int32]*insight.Segment
 	svc.EachQueue(h.Group, open, func(q insight.Queue) {
+		if q.ID == 0 {
+			segments = insight.Segments(svc.o.Statics.Get(q.Topic))
+		}
 		last := svc.o.Offsets.LastPull(h.Group, q.Topic, q.ID)
-		q.Owner, q.Expiry = clientIDs[last.Conn], expiry(q)
+		q.Owner, q.Expiry, q.Segment = clientIDs[last.Conn], expiry(q), segments[q.ID]
 		parent, _, isLite := codec.SplitLiteQueue(q.Topic)
 		q.Unreadable = !svc.readable(q.Topic) || isLite && !svc.readable(parent) ||
 			!q.Popped && svc.o.Groups.Forbidden(h.Group, q.Topic)

@@ -145,6 +145,8 @@ type Queue struct {
 	ByKey *KeyOrder `json:"byKey,omitempty"`
 	// PassedOver begins at GroupHeader.From.
 	PassedOver *PassedOver `json:"passedOver,omitempty"`
+	// Segment is set in a static topic. It is only in the response to SKYLARK_INSPECT_GROUP.
+	Segment *Segment `json:"segment,omitempty"`
 }
 
 // Ready counts the messages that are not delivered yet.

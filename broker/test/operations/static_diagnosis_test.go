@@ -1,0 +1,50 @@
+package operations_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	. "skylark/broker/internal/brokertest"
+	"skylark/codec"
+	"skylark/codec/body"
+	"skylark/internal/ops"
+)
+
+// holdLogical connects a member of g that reports the logical queue 1 of T, and returns the first finding.
+func (f *fleet) holdLogical(held body.ProcessQueueInfo) ops.Finding {
+	for _, b := range []*Instance{f.a, f.b} {
+		p := b.Dial()
+		p.Serve = func(req *codec.Command) *codec.Command {
+			resp := codec.NewResponse(req, codec.RespSuccess, "")
+			resp.Body, _ = body.Encode(&body.ConsumerRunningInfo{MQTable: map[body.MessageQueue]*body.ProcessQueueInfo{
+				{Topic: "T", BrokerName: "__syslo__global__", QueueID: 1}: &held}})
+			return resp
+		}
+		p.Beat("c", Consumer(f, "g", 1, "T *"))
+	}
+	f.b.Pull("T", 1, codec.QueueOffset(held.CommitOffset))
+	Elapse(time.Minute)
+	d, err := ops.NewSession(f.target).DiagnoseGroup(f.Context(),
+		&ops.DiagnoseArgs{GroupArgs: ops.GroupArgs{Group: "g"}, Window: "5s"})
+	require.NoError(f, err)
+	for _, finding := range d.Findings {
+		require.NotEqual(f, ops.UnownedQueue, finding.Cause)
+	}
+	return d.Findings[0]
+}
+
+func TestDiagnosisKnowsTheOwnerOfALogicalQueue(t *testing.T) {
+	afterAMove(t, func(f *fleet, c *StaticCluster) {
+		got := f.holdLogical(body.ProcessQueueInfo{CommitOffset: 1, CachedMsgMinOffset: 1, CachedMsgCount: 1})
+		require.Equal(f, "c holds offset 1 of queue 0 of T on broker-a", got.Detail)
+	})
+	afterAMove(t, func(f *fleet, c *StaticCluster) {
+		c.Send(c.B, "e")
+		c.Send(c.B, "f")
+		c.B.Commit("g", "T", 1, 101)
+		got := f.holdLogical(body.ProcessQueueInfo{CommitOffset: 101, CachedMsgMinOffset: 101, CachedMsgCount: 1})
+		require.Equal(f, "c holds offset 1 of queue 2 of T on broker-b", got.Detail)
+	})
+}
