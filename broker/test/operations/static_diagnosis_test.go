@@ -48,3 +48,27 @@ func TestDiagnosisKnowsTheOwnerOfALogicalQueue(t *testing.T) {
 		require.Equal(f, "c holds offset 1 of queue 2 of T on broker-b", got.Detail)
 	})
 }
+
+// The heartbeats of a lite pull consumer that assigns its queues name no filter.
+func TestLitePullsPassOverMessagesOnAFormerBroker(t *testing.T) {
+	twoBrokers(t, "", func(f *fleet) {
+		c := StaticClusterOf(f.T, f.a, f.b)
+		c.A.Commit("g", "T", 1, 0)
+		for _, tag := range []string{"Y", "X", "Y"} {
+			c.A.MustSend("T", 1, "TAGS\x01"+tag, tag)
+		}
+		c.BeginMove(c.A, c.B)
+		c.Place(c.B, 100)
+		Elapse(2 * time.Second)
+		pull := func(tag string, at codec.QueueOffset) {
+			c.B.Do(PullWith("g", "T", 1, at, func(h *codec.PullMessageHeader) {
+				h.Subscription, h.SysFlag = []byte(tag), h.SysFlag|codec.PullFlagLitePull
+			}))
+		}
+		pull("Y", 3)
+		pull("X", 0)
+		pull("Y", 3)
+		require.Contains(f, f.findings(), "messages-passed-over: 2 messages; to recover them, run: "+
+			"skylark admin group reset g T --broker broker-a --queue 0 --only-back --to-offset 0")
+	})
+}
