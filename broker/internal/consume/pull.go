@@ -354,7 +354,7 @@ func (q *Pull) answer() pullOutcome {
 		MinOffset: res.MinOffset, MaxOffset: res.MaxOffset, TopicSysFlag: &q.topic.Config.TopicSysFlag,
 		GroupSysFlag: &q.group.Config.GroupSysFlag}
 	if q.static.queue != nil {
-		code = q.static.toLogical(code, h, &q.result.Header)
+		code = q.static.toLogical(code, h, &q.result.Header, &res.Messages)
 	}
 	if q.isLite() {
 		q.noteNext(code)

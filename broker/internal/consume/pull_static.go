@@ -63,7 +63,7 @@ func (q *Pull) elsewhere() bool {
 }
 
 // toLogical translates the result of a read at a physical offset, and leads the client from one segment to the next.
-func (r *staticRead) toLogical(code int, req *codec.PullMessageHeader, h *codec.PullResponse) int {
+func (r *staticRead) toLogical(code int, req *codec.PullMessageHeader, h *codec.PullResponse, found *zerocopy.Segments) int {
 	s, at := r.segment(), req.QueueOffset
 	exhausted := code != codec.RespSuccess && at >= h.MaxOffset && s != r.queue.Head
 	arrives := at == h.NextBeginOffset && req.SysFlag&codec.PullFlagCommitOffset == 0 // where a reset has put this segment
@@ -76,12 +76,36 @@ func (r *staticRead) toLogical(code int, req *codec.PullMessageHeader, h *codec.
 	switch {
 	case s != r.queue.Last() && exhausted:
 		code, h.NextBeginOffset = codec.RespPullRetryImmediately, r.queue.Segments[r.index+1].Start()
-	case s != r.queue.Last(): // late messages may outgrow the gap that mqadmin leaves
-		h.NextBeginOffset = min(h.NextBeginOffset, r.queue.Segments[r.index+1].Start())
+	case s != r.queue.Last() && h.NextBeginOffset > r.queue.Segments[r.index+1].Start():
+		h.NextBeginOffset = r.queue.Segments[r.index+1].Start() // late messages have outgrown the gap that mqadmin leaves
+		if code == codec.RespSuccess {
+			code = cutAt(found, s.Physical(h.NextBeginOffset))
+		}
 	case exhausted: // the move is not finished
 		code, h.NextBeginOffset = codec.RespPullNotFound, s.Logical(at)
 	}
 	return code
+}
+
+// cutAt removes the messages from a physical offset on, and returns the response code. They come as copies, and here their
+// offsets would make the consumer commit messages of the next segment.
+func cutAt(found *zerocopy.Segments, end codec.QueueOffset) int {
+	records, err := found.TryAppendTo(nil)
+	size := 0
+	for found.Release(); err == nil && size < len(records); {
+		var rec codec.Record
+		if rec, err = codec.ParseRecord(records[size:], false); err != nil || rec.QueueOffset >= end {
+			break
+		}
+		size += rec.TotalSize
+	}
+	if err != nil {
+		return codec.RespSystemError
+	} else if size == 0 {
+		return codec.RespPullRetryImmediately
+	}
+	found.Add(zerocopy.Segment{Bytes: records[:size]})
+	return codec.RespSuccess
 }
 
 // forward has the segment's broker serve the pull. That broker may not know the consumer, so the subscription goes along.
@@ -101,10 +125,10 @@ func (q *Pull) forward() pullOutcome {
 			res.Remark, res.Cause = err.Error(), refusal.Newf(res.Code, "%v", err)
 		} else {
 			res.Header = codec.PullResponse{NextBeginOffset: got.NextBeginOffset, MinOffset: got.MinOffset, MaxOffset: got.MaxOffset}
-			if res.Code = read.toLogical(got.Code, &h, &res.Header); res.Code == codec.RespSuccess {
-				res.Messages = new(zerocopy.Segments)
-				res.Messages.Add(zerocopy.Segment{Bytes: got.Body})
-				if note != nil {
+			found := new(zerocopy.Segments)
+			found.Add(zerocopy.Segment{Bytes: got.Body})
+			if res.Code = read.toLogical(got.Code, &h, &res.Header, found); res.Code == codec.RespSuccess {
+				if res.Messages = found; note != nil {
 					note(got.NextBeginOffset)
 				}
 			}

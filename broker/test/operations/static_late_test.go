@@ -61,3 +61,25 @@ func TestLateMessageOutlastsAFailoverOfTheLeader(t *testing.T) {
 		require.Contains(m, got, "late")
 	})
 }
+
+// A message with an offset of the next segment would make the consumer commit messages there that it has not got.
+func TestLateMessagesBeyondTheGapComeOnlyAsCopies(t *testing.T) {
+	for _, returns := range []bool{false, true} {
+		twoBrokers(t, "", func(f *fleet) {
+			c, leader := StaticClusterOf(f.T, f.a, f.b), f.b
+			for i, text := range []string{"a", "b", "c"} {
+				c.A.MustSend("T", 1, TimedProps(text, time.Duration(10+5*i)*time.Second), text)
+			}
+			c.BeginMove(c.A, c.B)
+			c.Place(c.B, 2)
+			want := []string{"0:a", "1:b", "2:a", "3:b", "4:c"}
+			if returns {
+				c.BeginMove(c.B, c.A)
+				c.Place(c.A, 100)
+				leader, want = c.A, []string{"0:a", "1:b", "100:a", "101:b", "102:c"}
+			}
+			Elapse(30 * time.Second)
+			require.Equal(f, want, c.Read(leader, 0))
+		})
+	}
+}
