@@ -102,7 +102,8 @@ func (br *Bridge) targetsIn(route *body.TopicRouteData) (list []target) {
 	return list
 }
 
-// sendTo sends a message, without some properties, to a queue of another broker.
+// sendTo sends a message, without some properties, to a queue of another broker. A flush or replication timeout is an error,
+// since a failover can take that copy.
 func (br *Bridge) sendTo(addr string, queueID int32, m *codec.Message, without ...string) error {
 	props := codec.RemoveProperty(nil, m.Properties, without...)
 	h := codec.SendMessageHeader{ProducerGroup: []byte(codec.InnerProducerGroup), Topic: []byte(m.Topic),
@@ -110,6 +111,9 @@ func (br *Bridge) sendTo(addr string, queueID int32, m *codec.Message, without .
 		ReconsumeTimes: m.ReconsumeTimes, Properties: codec.Field{Value: props}}
 	ctx, cancel := context.WithTimeout(br.o.Registrar.Context(), callTimeout)
 	defer cancel()
-	_, err := br.o.Registrar.Client().Send(ctx, addr, &h, m.Body)
+	_, err := br.o.Registrar.Client().Do(ctx, addr, client.NewSend(&h, m.Body))
+	if client.IsResponse(err, codec.RespSlaveNotAvailable) { // each further attempt would only store another copy
+		return nil
+	}
 	return err
 }

@@ -55,3 +55,20 @@ func TestFailingBrokerIsNotAskedAgainAtOnce(t *testing.T) {
 		require.Empty(t, asked)
 	})
 }
+
+// The caller moves past a message that counts as sent, and a failover of the other broker can take an unconfirmed copy.
+func TestCopyThatTimesOutDoesNotCountAsSent(t *testing.T) {
+	for code, sent := range map[int]bool{codec.RespSuccess: true, codec.RespSlaveNotAvailable: true,
+		codec.RespFlushDiskTimeout: false, codec.RespFlushSlaveTimeout: false} {
+		servicetest.Run(t, "namesrvAddr=ns:1", func(t *testing.T, e *servicetest.Env) {
+			r := e.Registrar(func(addr string, _, resp *codec.Command) {
+				if resp.Body = []byte(route); addr != "ns:1" {
+					resp.Code = code
+					codec.EncodeHeader(resp, &codec.SendMessageResponseHeader{MsgID: "id"})
+				}
+			})
+			err := New(Options{Config: e.Config, Clock: e.Clock, Registrar: r}).SendDue(&codec.Message{Topic: "T", Body: []byte("m")})
+			require.Equal(t, sent, err == nil, "code %d: %v", code, err)
+		})
+	}
+}
