@@ -244,9 +244,9 @@ func (s *Service) takeKeyed(resp *Response, set *Settings, q *queue, offsets []c
 	}
 	if req.Order {
 		t.withKeyed(q.queueKey, func(k *keyorder.Queue) {
-			resp.addCounts(q.queueKey, taken.offsets, func(at codec.QueueOffset) int {
+			resp.addCounts(q.queueKey, taken.offsets, before, func(at codec.QueueOffset) (int, int) {
 				m := k.Find(at)
-				return shownCount(int(m.Failures), int(m.Repeats), resp.retryLimit)
+				return int(m.Failures), int(m.Repeats)
 			})
 		})
 	}

@@ -189,8 +189,8 @@ func (t *orderTable) clear(k queueKey) {
 	t.remove(k)
 }
 
-// popped notes what an orderly pop took and tells how often it was taken before.
-func (t *orderTable) popped(resp *Response, k queueKey, offsets []codec.QueueOffset, acked []int64) {
+// popped notes what an orderly pop took, which is resp.Body[from:], and tells how often it was taken before.
+func (t *orderTable) popped(resp *Response, k queueKey, offsets []codec.QueueOffset, acked []int64, from int) {
 	req, popTime := resp.req, resp.PopTime
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -207,8 +207,8 @@ func (t *orderTable) popped(resp *Response, k queueKey, offsets []codec.QueueOff
 	}
 	t.set(k, o)
 	t.changed(k)
-	resp.addCounts(k, offsets, func(at codec.QueueOffset) int {
-		return shownCount(o.Consumed[int64(at)], o.Repeats[int64(at)], resp.retryLimit)
+	resp.addCounts(k, offsets, from, func(at codec.QueueOffset) (int, int) {
+		return o.Consumed[int64(at)], o.Repeats[int64(at)]
 	})
 	t.wakeLater(k, o)
 }

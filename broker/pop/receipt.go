@@ -1,6 +1,7 @@
 package pop
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"math"
@@ -105,10 +106,20 @@ func (in *infos) add(flag int, queueID int32, start codec.QueueOffset, offsets [
 
 // addCounts tells how often each message of an orderly pop was delivered before, and the least of those numbers. A lite pop
 // has one bare count for each message, and no other information.
-func (r *Response) addCounts(k queueKey, offsets []codec.QueueOffset, count func(codec.QueueOffset) int) {
+//
+// The records are r.Body[from:]. One that unordered pops have counted has fewer retries left: a proxy adds both counts.
+func (r *Response) addCounts(k queueKey, offsets []codec.QueueOffset, from int,
+	count func(codec.QueueOffset) (failures, repeats int)) {
 	in, flag, least := &r.infos, FlagOf(k.topic), math.MaxInt
 	for _, at := range offsets {
-		n := count(at)
+		n, repeats := count(at)
+		if limit := r.retryLimit; repeats > n {
+			if rec, err := codec.ParseRecord(r.Body[from:], false); err == nil && !codec.IsDLQTopic(k.topic) {
+				limit -= rec.ReconsumeTimes
+			}
+			n = shownCount(n, repeats, limit)
+		}
+		from += int(binary.BigEndian.Uint32(r.Body[from:]))
 		if least = min(least, n); r.req.Lite != nil {
 			in.order = fmt.Appendf(in.order, "%d;", n)
 		} else if n > 0 {

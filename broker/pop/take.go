@@ -140,7 +140,7 @@ func (s *Service) take(resp *Response, set *Settings, q *queue, pick *selection)
 		if err := s.reopenLaterAcks(q, pick, resp.res.NextOffset); err != nil {
 			return err
 		}
-		s.order.popped(resp, q.queueKey, offsets, pick.acked)
+		s.order.popped(resp, q.queueKey, offsets, pick.acked, before)
 		s.commit(q, offsets[0])
 	default:
 		if err := s.checkPoint(resp, set, q, pick); err != nil {
