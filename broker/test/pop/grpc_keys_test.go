@@ -1,6 +1,7 @@
 package pop_test
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -8,6 +9,7 @@ import (
 	. "skylark/broker/internal/brokertest"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/vfs"
 )
 
 // The proxy adds the count of an ordered pop to the one that a retry has from the time when its group kept no order.
@@ -38,6 +40,29 @@ func TestRetryDoesNotDieOfTheOrderedMessageBeforeIt(t *testing.T) {
 			require.NoError(t, err)
 			require.Equal(t, []string{"good:3"}, attempts(got))
 			require.Equal(t, []string{"bad"}, b.DeadLetters("G"))
+		})
+	}
+}
+
+func TestDamagedMessageHoldsBackOnlyItsKey(t *testing.T) {
+	for scope, want := range map[string][]string{"queue": {"c1:1"}, "key": {"c1:1", "b1:1", "c2:1"}} {
+		t.Run(scope, func(t *testing.T) {
+			b := Start(t, WithGRPC(t, Setup{FS: vfs.NewMem()}))
+			b.CreateTopic("T", 1, 6)
+			b.CreateGroup("G", func(g *body.SubscriptionGroupConfig) {
+				g.ConsumeMessageOrderly, g.Attributes = true, map[string]string{"+order.scope": scope}
+			})
+			b.Commit("G", "T", 0, 0)
+			for text := range strings.FieldsSeq("c1 a1 b1 a2 d1 c2 d2 a3") {
+				b.MustSend("T", 0, codec.PropShardingKey+"\x01"+text[:1], text)
+			}
+			b.WaitQueue("T", 0, 8)
+			stored := b.All("T", 0)
+			b.Damage(stored[1], InBody)
+			b.Damage(stored[4], InBody)
+			got, err := b.SDK(InGroupG).TryReceive(nil)
+			require.NoError(t, err)
+			require.Equal(t, want, attempts(got))
 		})
 	}
 }

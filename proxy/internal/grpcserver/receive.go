@@ -1,6 +1,7 @@
 package grpcserver
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"fmt"
@@ -266,12 +267,12 @@ func (r *receiver) delivery(m *outgoing) delivery {
 // screen removes the messages that the client must not get. It acknowledges those whose tag only has the right hash, and
 // makes dead letters of those that have had all their attempts.
 func (s *Server) screen(c *call, r *receiver, messages []outgoing) []outgoing {
-	var blocked *receipt // of a message that stays, and that the next ones of its queue would overtake
+	var withheld []outgoing
 	return slices.DeleteFunc(messages, func(m outgoing) bool {
 		// A damaged body is withheld, because the digest that is computed on delivery would hide the damage.
 		err := m.damage
 		switch {
-		case blocked != nil && blocked.sameQueue(&m.receipt), err != nil:
+		case slices.ContainsFunc(withheld, func(first outgoing) bool { return r.mustFollow(&m, &first) }), err != nil:
 		case !r.wants(&m.Record):
 			err = s.ack(c, new(r.delivery(&m)))
 		case m.ReconsumeTimes > max(r.maxRetries, 0):
@@ -283,12 +284,18 @@ func (s *Server) screen(c *call, r *receiver, messages []outgoing) []outgoing {
 		if err != nil {
 			s.o.Log.Warn("message withheld until its invisible time ends", "topic", m.topic, "group", r.header.ConsumerGroup,
 				"broker", r.broker, "phyOffset", int64(m.PhyOffset), "error", err)
-			if r.header.Order {
-				blocked = new(m.receipt)
-			}
+			withheld = append(withheld, m)
 		}
 		return true
 	})
+}
+
+// mustFollow reports whether m may not overtake an earlier message of its response.
+func (r *receiver) mustFollow(m, earlier *outgoing) bool {
+	key, _ := m.Property(codec.PropShardingKey)
+	other, _ := earlier.Property(codec.PropShardingKey)
+	return r.header.Order && m.receipt.sameQueue(&earlier.receipt) &&
+		(!r.byKey || r.header.LiteClient != "" || bytes.Equal(key, other))
 }
 
 func (r *receiver) wants(rec *codec.Record) bool {
