@@ -51,7 +51,8 @@ type PopLiteMessageRequestHeader struct {
 	PollTime      int64  `ext:"pollTime,required"`
 	BornTime      int64  `ext:"bornTime,required"`
 	AttemptID     string `ext:"attemptId"`
-	OnePerKey     *bool  `ext:"skylarkOnePerKey"` // see PopMessageRequestHeader
+	OnePerKey     *bool  `ext:"skylarkOnePerKey"`  // see PopMessageRequestHeader
+	RetryLimit    *int32 `ext:"skylarkRetryLimit"` // likewise
 }
 
 // NotifyUnsubscribeLiteRequestHeader is for NOTIFY_UNSUBSCRIBE_LITE (200073), broker to client.

@@ -36,6 +36,8 @@ type Request struct {
 	OneKey bool
 	// OnePerKey is for an orderly consumer that goes on after a failure. It gets no second message of a key or lite topic.
 	OnePerKey bool
+	// RetryLimit, if not nil, is the one by which the caller makes dead letters. An orderly pop goes by it if it is lower.
+	RetryLimit *int32
 	// MaxNew, if not 0, lowers MaxMsgs unless the request repeats an orderly attempt.
 	MaxNew int
 	// Withheld lists queues of Topic that are left out. Its retries are not.
@@ -120,7 +122,9 @@ func (s *Service) pop(req *Request, popTime int64) (*Response, error) {
 	resp := &Response{table: t, PopTime: popTime, ReviveQID: codec.PopOrderReviveQueue, req: req, Body: req.Buf[:0],
 		wakeUps: s.wakeUps.Load()}
 	if req.Order {
-		resp.retryLimit, _ = s.o.RetryLimit(req.Group)
+		if resp.retryLimit, _ = s.o.RetryLimit(req.Group); req.RetryLimit != nil {
+			resp.retryLimit = min(resp.retryLimit, max(*req.RetryLimit, 0))
+		}
 		resp.byKey = req.Lite == nil && s.ordersByKey(req.Group)
 	} else {
 		resp.ReviveQID = int32(s.pops.Add(1) % uint32(max(s.o.ReviveQueues, 1)))

@@ -163,7 +163,8 @@ func (svc *Service) newPoll(h *codec.PopMessageRequestHeader, c reactor.Conn, ca
 		deadline: popDeadline(min(born, now), h.PollTime) - now + clock.Steady(svc.o.Clock),
 		req: pop.Request{Topic: t.Name, Group: g.Name, AttemptID: h.AttemptID, QueueID: max(h.QueueID, -1),
 			MaxMsgs: int(h.MaxMsgNums), Invisible: h.InvisibleTime, FromMax: h.InitMode != codec.ConsumeInitModeMin,
-			Order: h.Order, OneKey: h.OneKey != nil && *h.OneKey, OnePerKey: h.OnePerKey != nil && *h.OnePerKey}}
+			Order: h.Order, OneKey: h.OneKey != nil && *h.OneKey, OnePerKey: h.OnePerKey != nil && *h.OnePerKey,
+			RetryLimit: h.RetryLimit}}
 	if q.lineDeadline = q.deadline; h.PollTime <= 0 {
 		q.lineDeadline += rate.ShortWaitMillis
 	}

@@ -29,7 +29,7 @@ func parseLitePop(r *rpc.Request, out *codec.PopMessageRequestHeader) bool {
 	}
 	*out = codec.PopMessageRequestHeader{LiteClient: h.ClientID, ConsumerGroup: h.ConsumerGroup, Topic: h.Topic,
 		MaxMsgNums: h.MaxMsgNum, InvisibleTime: h.InvisibleTime, PollTime: h.PollTime, BornTime: h.BornTime,
-		AttemptID: h.AttemptID, OnePerKey: h.OnePerKey}
+		AttemptID: h.AttemptID, OnePerKey: h.OnePerKey, RetryLimit: h.RetryLimit}
 	return true
 }
 

@@ -66,3 +66,36 @@ func TestDamagedMessageHoldsBackOnlyItsKey(t *testing.T) {
 		})
 	}
 }
+
+// A proxy judges by the limit that it knew when the receive began, and may have that from its cache.
+func TestRaisingTheRetryLimitMakesNoDeadLetters(t *testing.T) {
+	for _, scope := range []string{"queue", "key"} {
+		t.Run(scope, func(t *testing.T) {
+			b := startKeyed(t, scope, "a1 a2 a3")
+			allow := func(retries int32) {
+				b.CreateGroup("G", func(g *body.SubscriptionGroupConfig) {
+					g.ConsumeMessageOrderly, g.RetryMaxTimes = true, retries
+					g.Attributes = map[string]string{"+order.scope": scope}
+				})
+			}
+			allow(1)
+			c := b.SDK(InGroupG)
+			for _, m := range c.Receive(3, nil) {
+				c.Hide(m, 0)
+			}
+			open, next := c.Receive(3, nil), make(chan []string, 1)
+			require.NoError(t, c.Client.Ack(c.Ctx, open[0]))
+			c.Hide(open[2], 0)
+			go func() {
+				got, _ := c.TryReceive(nil)
+				next <- attempts(got)
+			}()
+			b.Eventually(func() bool { return b.Pop().Polling().Len() == 1 })
+			allow(16)
+			c.Hide(open[1], 0)
+			got := <-next
+			require.Empty(t, b.DeadLetters("G"))
+			require.Equal(t, []string{"a2:2", "a3:1"}, got)
+		})
+	}
+}

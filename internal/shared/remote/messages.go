@@ -130,7 +130,7 @@ func popRequest(h *codec.PopMessageRequestHeader) *codec.Command {
 	}
 	return protocol.NewRequest(codec.ReqPopLiteMessage, &codec.PopLiteMessageRequestHeader{ClientID: h.LiteClient,
 		Topic: h.Topic, ConsumerGroup: h.ConsumerGroup, MaxMsgNum: h.MaxMsgNums, InvisibleTime: h.InvisibleTime,
-		PollTime: h.PollTime, BornTime: h.BornTime, AttemptID: h.AttemptID, OnePerKey: h.OnePerKey})
+		PollTime: h.PollTime, BornTime: h.BornTime, AttemptID: h.AttemptID, OnePerKey: h.OnePerKey, RetryLimit: h.RetryLimit})
 }
 
 // SubscribeLite implements backend.Messages.

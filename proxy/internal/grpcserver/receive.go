@@ -141,7 +141,7 @@ func (s *Server) newReceiver(c *call, req *v2.ReceiveMessageRequest) (*receiver,
 	r.header = codec.PopMessageRequestHeader{ConsumerGroup: n.group, Topic: topic, QueueID: -1, InvisibleTime: invisible,
 		MaxMsgNums: min(req.BatchSize, maxReceived), PollTime: wait, BornTime: time.Now().UnixMilli(),
 		InitMode: codec.ConsumeInitModeMax, ExpType: sub.ExpressionType, Exp: sub.SubString, Order: g.ConsumeMessageOrderly,
-		AttemptID: req.GetAttemptId()}
+		AttemptID: req.GetAttemptId(), RetryLimit: &r.maxRetries}
 	if isLite(g) {
 		r.header.LiteClient, r.header.Order = c.key.id, true
 	}
