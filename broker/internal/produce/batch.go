@@ -93,6 +93,7 @@ type pendingSend struct {
 	storedIn       int32  // the queue it was put to
 	holdingTopic   string // the topic it was put to, if not its own
 	inner          bool   // an inner batch
+	late           bool   // see Batch.isLate
 	event          stats.Event
 	dead           *stats.Series
 	recall         []byte // handle of a timer message
@@ -145,7 +146,7 @@ func (batch *Batch) Add(req *Request) error {
 		}
 		return nil
 	}
-	if m.WaitStoreMsgOK && holdsFailures(t) {
+	if m.WaitStoreMsgOK && (holdsFailures(t) || batch.isLate()) {
 		if err := svc.o.Durable.Stranded(); err != nil {
 			return err
 		}
@@ -222,7 +223,7 @@ func (batch *Batch) pending(t *topic.Topic) pendingSend {
 	batch.ids = append(batch.ids, batch.resp.TransactionID...)
 	return pendingSend{tag: batch.req.Tag, oneway: batch.req.Oneway, wait: batch.msg.WaitStoreMsgOK,
 		queueID: batch.queueID, storedIn: batch.msg.QueueID, topic: t, holdingTopic: delivery.HoldingTopic(&batch.msg),
-		inner: batch.inner, event: batch.event, dead: batch.dead, static: batch.static,
+		inner: batch.inner, event: batch.event, dead: batch.dead, static: batch.static, late: batch.isLate(),
 		recall: batch.resp.RecallHandle, idStart: start, idEnd: len(batch.ids)}
 }
 
@@ -333,7 +334,7 @@ func (batch *Batch) Finish() (waiting int) {
 // AwaitDurable is durable.Waiter.Await for the waiting responses. The caller passes the outcome to Complete.
 func (batch *Batch) AwaitDurable(done func(store.PutStatus)) bool {
 	batch.chargeWait()
-	if slices.ContainsFunc(batch.waiting, func(w pendingSend) bool { return !holdsFailures(w.topic) }) {
+	if slices.ContainsFunc(batch.waiting, func(w pendingSend) bool { return !w.late && !holdsFailures(w.topic) }) {
 		return batch.svc.o.Durable.Await(batch.end, done)
 	}
 	return batch.svc.o.Durable.AwaitRetries(batch.end, done)
@@ -358,10 +359,13 @@ func (batch *Batch) Complete(status store.PutStatus) {
 	if status == store.ServiceNotAvailable {
 		cause = refusal.Put(&store.PutResult{Status: status, Err: batch.svc.o.Store.NotDurable()})
 	}
-	mayBeLost := !batch.svc.o.Durable.Lasts(status) && status != store.ServiceNotAvailable
+	lasts := batch.svc.o.Durable.Lasts(status)
+	mayBeLost := !lasts && status != store.ServiceNotAvailable
 	for i := range batch.waiting {
-		if w := &batch.waiting[i]; mayBeLost && holdsFailures(w.topic) {
+		if w := &batch.waiting[i]; mayBeLost && (w.late || holdsFailures(w.topic)) {
 			batch.respond(codec.RespSystemError, wording.Errorf("the message is not confirmed: %v", status), w)
+		} else if lasts && w.late {
+			batch.respond(codec.RespSuccess, nil, w)
 		} else {
 			batch.respond(code, cause, w)
 		}

@@ -76,8 +76,7 @@ func (batch *Batch) claim(t *topic.Topic) (fresh bool, err error) {
 	w := svc.windows.Of(t.Name)
 	// Messages that a retiring broker passes on together may have been sent far apart. A late message of a static topic may
 	// follow its queue back to the broker that has its id already.
-	if from := batch.req.Header.ProducerGroup; w == nil || batch.generatedID || string(from) == insight.PassingGroup ||
-		batch.static != nil && string(from) == codec.InnerProducerGroup {
+	if w == nil || batch.generatedID || string(batch.req.Header.ProducerGroup) == insight.PassingGroup || batch.isLate() {
 		return true, nil
 	}
 	one := batch.claimOne

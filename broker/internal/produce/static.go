@@ -22,6 +22,12 @@ func (batch *Batch) toPhysical(h *codec.SendMessageHeader) error {
 	return err
 }
 
+// isLate reports whether a former broker of a static topic's queue forwards the message. It repeats that until it succeeds,
+// as a consumer does with a retry.
+func (batch *Batch) isLate() bool {
+	return batch.static != nil && string(batch.req.Header.ProducerGroup) == codec.InnerProducerGroup
+}
+
 // toLogical translates the response for a static topic. The offset of a message that waits in another topic stays, because
 // the end of a transaction names it.
 func (w *pendingSend) toLogical(resp *codec.SendResponse) {

@@ -1,6 +1,8 @@
 package operations_test
 
 import (
+	"fmt"
+	"net"
 	"net/netip"
 	"testing"
 	"time"
@@ -9,6 +11,7 @@ import (
 
 	. "skylark/broker/internal/brokertest"
 	"skylark/codec"
+	"skylark/internal/vfs"
 	"skylark/reactor/mem"
 )
 
@@ -82,4 +85,55 @@ func TestLateMessagesBeyondTheGapComeOnlyAsCopies(t *testing.T) {
 			require.Equal(f, want, c.Read(leader, 0))
 		})
 	}
+}
+
+// lateCommit moves the queue to B and commits a transaction on A, while B's replicas hear nothing.
+func lateCommit(t *testing.T, c *StaticCluster) {
+	half := c.A.MustSend("T", 1, HalfProps("pg"), "late")
+	c.BeginMove(c.A, c.B)
+	c.Place(c.B, 100)
+	Elapse(4 * time.Second)
+	ha := c.B.HAAddr().String()
+	c.B.Net.SetHook(func(from, _ netip.AddrPort, _ int) mem.Fate { return mem.Fate{Lost: from.String() == ha} })
+	c.A.MustCall(codec.ReqEndTransaction, &codec.EndTransactionRequestHeader{ProducerGroup: "pg",
+		CommitLogOffset: LogOffset(t, half), CommitOrRollback: codec.SysFlagTransactionCommit}, nil)
+}
+
+// With fixed roles, consumers get each copy at once.
+func TestLateMessageComesOnceWhileASlaveHangs(t *testing.T) {
+	for _, conf := range []string{"slaveTimeout=200\n", ""} {
+		twoBrokers(t, "", func(f *fleet) {
+			f.b.Stop()
+			s := f.setup
+			s.Conf += conf + "brokerName=broker-b\ntotalReplicas=2\ninSyncReplicas=2\n"
+			start := func(port int, role string) *Instance {
+				s := s
+				s.FS, s.Conf, s.Prepare = vfs.NewMem(), s.Conf+role, func(b *Broker) {
+					b.Options.ListenHA = fmt.Sprint("127.0.0.1:", port)
+					b.Options.ListenOn = func(addr string) (net.Listener, error) { return s.Network.Listen(addr) }
+				}
+				return Start(f.T, s)
+			}
+			c := StaticClusterOf(f.T, f.a, start(3000, "brokerRole=SYNC_MASTER\n"))
+			start(3001, "brokerRole=SLAVE\nbrokerId=1\nhaMasterAddress=127.0.0.1:3000\n")
+			Elapse(10 * time.Second)
+			lateCommit(f.T, c)
+			Elapse(time.Minute)
+			require.Equal(f, []string{"100:late"}, c.Read(c.B, 100), conf)
+		})
+	}
+}
+
+func TestLateMessageIsNotPiledUpWhileAQuorumHangs(t *testing.T) {
+	twoQuorums(t, 0, func(m *staticModel) {
+		c := m.c
+		Permitted(m.T, c.B.UpdateConfig("slaveTimeout=200\nsyncFlushTimeout=200"))
+		lateCommit(m.T, c)
+		Elapse(8 * time.Second)
+		require.EqualValues(m, 1, c.B.Store().NextOffset("T", 2))
+		c.B.Net.SetHook(nil)
+		Elapse(time.Minute)
+		require.Subset(m, []string{"100:late", "101:late"}, c.Read(c.B, 100))
+		require.NotEmpty(m, c.Read(c.B, 100))
+	})
 }
