@@ -31,6 +31,8 @@ type Origin struct {
 	Caller *access.Caller
 	// Lite marks a lite pull consumer.
 	Lite bool
+	// ForLite marks the leader of a static topic's queue that pulls for one.
+	ForLite bool
 	// Mirror marks the mirror of another cluster.
 	Mirror bool
 	// MayBeSDK is clients.MayBeSDK for the request.

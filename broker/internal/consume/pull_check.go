@@ -99,8 +99,8 @@ func (q *Pull) ownSubscription() (ok bool, outcome pullOutcome) {
 	if err != nil {
 		return q.refusef(codec.RespSubscriptionParseFailed, 0, "parse the consumer's subscription failed: %v", err)
 	}
-	// After a failover a lite pull consumer pulls before its heartbeat. A static queue's leader does not tell who pulls.
-	if q.sub = sub; q.first && (q.isLite() || q.Header.Physical) && !q.Mirror {
+	// After a failover a lite pull consumer pulls before its heartbeat.
+	if q.sub = sub; q.first && (q.isLite() || q.ForLite) && !q.Mirror {
 		if _, shared := q.svc.o.Offsets.Query(q.group.Name, q.topic.Name, q.Header.QueueID); shared { // else it may broadcast
 			q.svc.o.Consumers.Compensate(q.group.Name, q.topic.Name, sub)
 		}

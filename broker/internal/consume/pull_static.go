@@ -114,14 +114,14 @@ func (q *Pull) forward() pullOutcome {
 	if parked {
 		return pullParked
 	}
-	svc, read := q.svc, q.static
+	svc, read, lite := q.svc, q.static, q.isLite()
 	h := codec.PullMessageHeader{ConsumerGroup: []byte(q.group.Name), Topic: bytes.Clone(q.Header.Topic),
 		QueueID: q.Header.QueueID, QueueOffset: q.Header.QueueOffset, CommitOffset: q.Header.CommitOffset,
 		MaxMsgNums: q.Header.MaxMsgNums, MaxMsgBytes: q.Header.MaxMsgBytes,
 		SysFlag: q.Header.SysFlag & codec.PullFlagCommitOffset, SubVersion: q.Header.SubVersion,
 		Subscription: []byte(q.sub.Data.SubString), ExpressionType: []byte(q.sub.Data.ExpressionType)}
 	return q.answerLater(func(res *Result) {
-		if got, err := svc.o.StaticQueues.Pull(read.segment(), &h); err != nil {
+		if got, err := svc.o.StaticQueues.Pull(read.segment(), &h, lite); err != nil {
 			res.Remark, res.Cause = err.Error(), refusal.Newf(res.Code, "%v", err)
 		} else {
 			res.Header = codec.PullResponse{NextBeginOffset: got.NextBeginOffset, MinOffset: got.MinOffset, MaxOffset: got.MaxOffset}

@@ -7,6 +7,7 @@ import (
 	"skylark/broker/internal/clients"
 	"skylark/broker/internal/consume"
 	"skylark/broker/internal/local"
+	"skylark/broker/internal/static"
 	"skylark/codec"
 	"skylark/internal/budget"
 	"skylark/reactor"
@@ -42,6 +43,7 @@ func (p pullProcessor) serve(r *rpc.Request, args any) bool {
 	q.Responder, q.Span, q.Millis = pullWriter{r.Out()}, r.Turn().Span(), r.Millis()
 	q.Oneway, q.MayWait, q.Caller = r.Cmd.IsOneway(), !r.OnLoop(), p.guard.caller(r)
 	q.Forwarded, q.Mirror = peerOf(r).Forwarded, fromMirror(r)
+	q.ForLite = q.Header.Physical && r.Cmd.Get(static.ForLiteField) == "true"
 	q.MayBeSDK, q.Version = clients.MayBeSDK(r.Cmd.Language, r.Cmd.Version, &q.Header), r.Cmd.Version
 	if q.Start = (clients.Start{}); q.Forwarded != 0 {
 		q.Start.Since, _ = strconv.ParseInt(r.Cmd.Get(local.ExtForwardedSince), 10, 64) // any other text counts as none

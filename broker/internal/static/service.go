@@ -180,10 +180,18 @@ func (svc *Service) request(topic, broker string, req *codec.Command) (*codec.Co
 	return answer, client.Check(req, answer)
 }
 
+// ForLiteField marks a pull that a leader makes for a lite pull consumer. With that consumer's flag, resets would take the
+// leader's connection for the consumer's.
+const ForLiteField = "forLitePull"
+
 // Pull reads a segment on another broker. h names the physical queue.
-func (svc *Service) Pull(s *statictopic.Segment, h *codec.PullMessageHeader) (*client.PullResult, error) {
+func (svc *Service) Pull(s *statictopic.Segment, h *codec.PullMessageHeader, forLite bool) (*client.PullResult, error) {
 	h.Physical, h.BrokerName = true, []byte(s.BrokerName)
-	answer, err := svc.call(string(h.Topic), s.BrokerName, protocol.NewPull(*h))
+	req := protocol.NewPull(*h)
+	if forLite {
+		req.SetBool(ForLiteField, true)
+	}
+	answer, err := svc.call(string(h.Topic), s.BrokerName, req)
 	if err != nil {
 		return nil, err
 	}

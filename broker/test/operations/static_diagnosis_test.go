@@ -72,3 +72,35 @@ func TestLitePullsPassOverMessagesOnAFormerBroker(t *testing.T) {
 			"skylark admin group reset g T --broker broker-a --queue 0 --only-back --to-offset 0")
 	})
 }
+
+// beforeAMove has messages with the tags Y, X and Y on A, none of which g has read.
+func beforeAMove(t *testing.T, test func(*fleet, *StaticCluster)) {
+	twoBrokers(t, "", func(f *fleet) {
+		c := StaticClusterOf(f.T, f.a, f.b)
+		c.A.Commit("g", "T", 1, 0)
+		for _, tag := range []string{"Y", "X", "Y"} {
+			c.A.MustSend("T", 1, "TAGS\x01"+tag, tag)
+		}
+		c.BeginMove(c.A, c.B)
+		c.Place(c.B, 100)
+		Elapse(2 * time.Second)
+		test(f, c)
+	})
+}
+
+// mqadmin consumeMessage can pull in the name of a group.
+func TestToolsFilterIsNoMembersOnAFormerBroker(t *testing.T) {
+	beforeAMove(t, func(f *fleet, c *StaticCluster) {
+		member := c.B.Dial()
+		member.Beat("c", Consumer(f, "g", 1, "T X"))
+		c.A.Dial().Beat("c", Consumer(f, "g", 1, "T X"))
+		pull := func(p *Peer, tag string, at codec.QueueOffset) {
+			p.Do(PullWith("g", "T", 1, at, func(h *codec.PullMessageHeader) { h.Subscription = []byte(tag) }))
+		}
+		pull(c.B.Peer, "*", 0)
+		pull(member, "X", 0)
+		pull(c.B.Peer, "*", 0)
+		member.Commit("g", "T", 1, 100)
+		require.Equal(f, []string{"healthy: "}, f.findings())
+	})
+}
