@@ -35,8 +35,10 @@ func (r *staticRead) segment() *statictopic.Segment { return r.queue.Segments[r.
 func (q *Pull) toPhysical() error {
 	h := &q.Header
 	m := q.svc.o.Statics.Lookup(h.Topic)
-	if m == nil || h.Physical {
+	if m == nil {
 		return nil
+	} else if h.Physical {
+		return q.svc.o.StaticQueues.CheckSealed(string(h.Topic), h.QueueID)
 	}
 	if !q.asked.set {
 		q.asked = logicalPosition{h.QueueOffset, h.QueueID, true}
@@ -54,6 +56,9 @@ func (q *Pull) toPhysical() error {
 		h.SysFlag &^= codec.PullFlagCommitOffset
 	}
 	h.QueueID, h.QueueOffset, h.CommitOffset = s.QueueID, s.Physical(q.asked.offset), s.Physical(h.CommitOffset)
+	if s != queue.Head && !q.elsewhere() {
+		return q.svc.o.StaticQueues.CheckSealed(queue.Topic, s.QueueID)
+	}
 	return nil
 }
 

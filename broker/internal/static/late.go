@@ -67,6 +67,19 @@ func (svc *Service) sealLocked(topic string, m *statictopic.Mapping) (err error)
 	return errors.Join(err, svc.o.Offsets.Save())
 }
 
+// CheckSealed fails while this replica lacks messages of a retired queue, or hides them until they are confirmed again.
+// Readers would take the queue's MaxOffset for its end, and go on to the next segment. It must precede the read.
+func (svc *Service) CheckSealed(topic string, id int32) error {
+	seal, sealed := svc.o.Offsets.Query(lateGroup, topic, id)
+	if sealed && !svc.o.Self.IsSlave() { // what a master lacks is lost
+		seal = min(seal, svc.o.Store.NextOffset(topic, id))
+	}
+	if sealed && svc.o.Store.MaxOffset(topic, id) < seal {
+		return refusal.Newf(codec.RespServiceNotAvailable, "queue %d of %s has messages that still wait for replicas", id, topic)
+	}
+	return nil
+}
+
 func (svc *Service) passed(topic string, id int32, next codec.QueueOffset) error {
 	return svc.o.Offsets.Commit(netip.AddrPort{}, lateGroup, topic, id, next)
 }

@@ -54,7 +54,8 @@ func (s segment) header() *codec.TopicQueueRequestHeader {
 
 func (s segment) end() (codec.QueueOffset, error) {
 	if s.local {
-		return s.svc.o.Store.MaxOffset(s.topic, s.QueueID), nil
+		err := s.svc.CheckSealed(s.topic, s.QueueID)
+		return s.svc.o.Store.MaxOffset(s.topic, s.QueueID), err
 	}
 	end, err := s.queryOffset(codec.ReqGetMaxOffset, s.header())
 	if err == nil {

@@ -119,8 +119,10 @@ func Find(m *statictopic.Mapping, topic []byte, id int32) (*statictopic.Queue, e
 // Resolve returns the logical queue that a request names. It is nil if the request needs no translation.
 func (svc *Service) Resolve(h *codec.TopicHeader, topic string, id int32) (*statictopic.Queue, error) {
 	m := svc.o.Statics.Lookup([]byte(topic))
-	if m == nil || h.Logical != nil && !*h.Logical {
+	if m == nil {
 		return nil, nil
+	} else if h.Logical != nil && !*h.Logical {
+		return nil, svc.CheckSealed(topic, id)
 	}
 	return Find(m, []byte(topic), id)
 }

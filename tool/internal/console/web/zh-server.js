@@ -531,6 +531,7 @@ export default {
   "perm {} of topic {} not in [0, 7]": '主题 {1} 的权限值 {0} 不在 0 到 7 之间',
   "phase {} is not serving, leaving or closed": '阶段 {} 不是 serving、leaving 或 closed',
   "phyOffset {} is negative, or size {} is not in [1, {}]": 'phyOffset {} 为负数，或 size {} 不在 1 到 {} 之间',
+  "queue {} of {} has messages that still wait for replicas": '{1} 的队列 {0} 仍有消息在等待复制',
   "queue {} of {} takes no more sends here, but some of its messages still wait for the disk or for replicas": '{1} 的队列 {0} 在此处已不再接收消息，但仍有消息在等待刷盘或复制',
   "queueId {} is illegal, topic {} has {} queues": 'queueId {} 无效，主题 {} 有 {} 个队列',
   "recall failed, execute error ({}: {})": '撤回失败，执行出错（{}：{}）',
