@@ -362,10 +362,12 @@ func (batch *Batch) Complete(status store.PutStatus) {
 	lasts := batch.svc.o.Durable.Lasts(status)
 	mayBeLost := !lasts && status != store.ServiceNotAvailable
 	for i := range batch.waiting {
-		if w := &batch.waiting[i]; mayBeLost && (w.late || holdsFailures(w.topic)) {
+		if w := &batch.waiting[i]; mayBeLost && holdsFailures(w.topic) {
 			batch.respond(codec.RespSystemError, wording.Errorf("the message is not confirmed: %v", status), w)
 		} else if lasts && w.late {
 			batch.respond(codec.RespSuccess, nil, w)
+		} else if w.late && status == store.SlaveNotAvailable { // its sender would take that code for fixed roles
+			batch.respond(codec.RespFlushSlaveTimeout, nil, w)
 		} else {
 			batch.respond(code, cause, w)
 		}

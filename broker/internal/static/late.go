@@ -1,6 +1,7 @@
 package static
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -12,6 +13,7 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/protocol"
 	"skylark/store"
 )
 
@@ -145,6 +147,11 @@ func (svc *Service) resend(rec *codec.Record, logicalID int32) error {
 	if err != nil {
 		return err
 	}
+	from := svc.o.Self.Queue(string(rec.Topic), rec.QueueID)
+	if at, ok := svc.copies.Load(from); ok && svc.showsCopy(leader, logicalID, at.(codec.QueueOffset), rec) {
+		svc.copies.Delete(from)
+		return nil
+	}
 	props := codec.RemoveProperty(nil, rec.Properties, msgprop.Delays...)
 	props = codec.RemoveProperty(nil, props, codec.PropTransactionPrepared, codec.PropWaitStoreMsgOK)
 	req := client.NewSend(&codec.SendMessageHeader{ProducerGroup: []byte(codec.InnerProducerGroup), Topic: rec.Topic,
@@ -156,8 +163,27 @@ func (svc *Service) resend(rec *codec.Record, logicalID int32) error {
 		return err
 	}
 	// A failover can take a copy that has timed out. A master without a slave would only store another one at each attempt.
-	if answer.Code == codec.RespSlaveNotAvailable {
+	if answer.Code == codec.RespSuccess || answer.Code == codec.RespSlaveNotAvailable {
+		svc.copies.Delete(from)
 		return nil
+	} else if sent, err := client.ParseSend(answer); err == nil && sent.QueueOffset >= 0 {
+		svc.copies.Store(from, sent.QueueOffset)
 	}
 	return client.Check(req, answer)
+}
+
+// showsCopy reports whether consumers can read a message at a logical offset, which means that it is confirmed by now.
+func (svc *Service) showsCopy(leader string, logicalID int32, at codec.QueueOffset, of *codec.Record) bool {
+	answer, err := svc.request(string(of.Topic), leader, protocol.NewPull(codec.PullMessageHeader{
+		ConsumerGroup: []byte(codec.ToolsConsumerGroup), Topic: of.Topic, QueueID: logicalID, QueueOffset: at, MaxMsgNums: 1}))
+	if err != nil {
+		return false
+	}
+	rec, err := codec.ParseRecord(answer.Body, true)
+	if err != nil {
+		return false
+	}
+	id, _ := rec.Property(codec.PropUniqKey)
+	want, _ := of.Property(codec.PropUniqKey)
+	return bytes.Equal(id, want) && rec.BornTimestamp == of.BornTimestamp && bytes.Equal(rec.Body, of.Body)
 }

@@ -71,6 +71,7 @@ type Service struct {
 	calls   *tasks.Pool
 	sealing sync.Mutex
 	passing sync.Map // see lockPassing
+	copies  sync.Map // by retired queue, the logical offset of a late message's copy that was not confirmed in time
 
 	mu       sync.Mutex
 	routes   map[string]*body.TopicRouteData

@@ -87,14 +87,19 @@ func TestLateMessagesBeyondTheGapComeOnlyAsCopies(t *testing.T) {
 	}
 }
 
-// lateCommit moves the queue to B and commits a transaction on A, while B's replicas hear nothing.
-func lateCommit(t *testing.T, c *StaticCluster) {
+// lateCommit moves the queue to B and commits a transaction on A, while what B sends to its replicas has a fate.
+func lateCommit(t *testing.T, c *StaticCluster, fate mem.Fate) {
 	half := c.A.MustSend("T", 1, HalfProps("pg"), "late")
 	c.BeginMove(c.A, c.B)
 	c.Place(c.B, 100)
 	Elapse(4 * time.Second)
 	ha := c.B.HAAddr().String()
-	c.B.Net.SetHook(func(from, _ netip.AddrPort, _ int) mem.Fate { return mem.Fate{Lost: from.String() == ha} })
+	c.B.Net.SetHook(func(from, _ netip.AddrPort, _ int) mem.Fate {
+		if from.String() == ha {
+			return fate
+		}
+		return mem.Fate{}
+	})
 	c.A.MustCall(codec.ReqEndTransaction, &codec.EndTransactionRequestHeader{ProducerGroup: "pg",
 		CommitLogOffset: LogOffset(t, half), CommitOrRollback: codec.SysFlagTransactionCommit}, nil)
 }
@@ -117,23 +122,22 @@ func TestLateMessageComesOnceWhileASlaveHangs(t *testing.T) {
 			c := StaticClusterOf(f.T, f.a, start(3000, "brokerRole=SYNC_MASTER\n"))
 			start(3001, "brokerRole=SLAVE\nbrokerId=1\nhaMasterAddress=127.0.0.1:3000\n")
 			Elapse(10 * time.Second)
-			lateCommit(f.T, c)
+			lateCommit(f.T, c, mem.Fate{Lost: true})
 			Elapse(time.Minute)
 			require.Equal(f, []string{"100:late"}, c.Read(c.B, 100), conf)
 		})
 	}
 }
 
-func TestLateMessageIsNotPiledUpWhileAQuorumHangs(t *testing.T) {
-	twoQuorums(t, 0, func(m *staticModel) {
-		c := m.c
-		Permitted(m.T, c.B.UpdateConfig("slaveTimeout=200\nsyncFlushTimeout=200"))
-		lateCommit(m.T, c)
-		Elapse(8 * time.Second)
-		require.EqualValues(m, 1, c.B.Store().NextOffset("T", 2))
-		c.B.Net.SetHook(nil)
-		Elapse(time.Minute)
-		require.Subset(m, []string{"100:late", "101:late"}, c.Read(c.B, 100))
-		require.NotEmpty(m, c.Read(c.B, 100))
-	})
+// Each copy is confirmed, but only after its send has timed out.
+func TestLateMessageComesOnceWhileAQuorumIsSlow(t *testing.T) {
+	for _, delay := range []time.Duration{500 * time.Millisecond, 1500 * time.Millisecond} {
+		twoQuorums(t, 0, func(m *staticModel) {
+			c := m.c
+			Permitted(m.T, c.B.UpdateConfig("slaveTimeout=200"))
+			lateCommit(m.T, c, mem.Fate{Delay: delay})
+			Elapse(30 * time.Second)
+			require.Equal(m, []string{"100:late"}, c.Read(c.B, 100), delay)
+		})
+	}
 }
