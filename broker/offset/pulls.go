@@ -40,6 +40,13 @@ func (m *Manager) NotePullFrom(group, topic string, queueID int32, from codec.Qu
 	}
 }
 
+// NotePuller changes only the connection of a queue's last pull.
+func (m *Manager) NotePuller(group, topic string, queueID int32, conn uint64) {
+	if c, err := m.cell(group, topic, queueID); err == nil {
+		c.puller.Store(conn)
+	}
+}
+
 // LastPull returns what NotePull remembered, or the zero value.
 func (m *Manager) LastPull(group, topic string, queueID int32) Pull {
 	c := m.find(group, topic).cell(m.light(group, queueID))

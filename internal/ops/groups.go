@@ -281,6 +281,7 @@ func (s *Session) GetGroup(ctx context.Context, a *GroupArgs) (*Group, error) {
 		retriesLast := cmp.Compare(strings.Count(a.Topic, codec.RetryTopicPrefix), strings.Count(b.Topic, codec.RetryTopicPrefix))
 		return cmp.Or(retriesLast, cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Broker, b.Broker), cmp.Compare(a.Queue, b.Queue))
 	})
+	g.shareOwners()
 	err = s.addMembers(ctx, g)
 	for _, q := range g.Queues {
 		g.Lag, g.LagSeconds = g.Lag+q.Lag, max(g.LagSeconds, q.LagSeconds)

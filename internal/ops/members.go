@@ -124,6 +124,23 @@ func (s *Session) applyReports(g *Group, reports []*body.ConsumerRunningInfo) {
 	}
 }
 
+// shareOwners gives each segment of a static topic's queue the owner of its newest one. Former brokers see only the leader.
+func (g *Group) shareOwners() {
+	newest := map[body.MessageQueue]*Progress{}
+	for i, q := range g.Queues {
+		if s := q.segment; s != nil {
+			if other := newest[s.Queue]; other == nil || uint64(s.Logical) > uint64(other.segment.Logical) { // -1 comes last
+				newest[s.Queue] = &g.Queues[i]
+			}
+		}
+	}
+	for i, q := range g.Queues {
+		if q.segment != nil {
+			g.Queues[i].Owner = cmp.Or(newest[q.segment.Queue].Owner, q.Owner)
+		}
+	}
+}
+
 // reported returns what a member says of the queue, or nil. It names a static topic's logical queues and offsets.
 func (p *Progress) reported(info *body.ConsumerRunningInfo) *body.ProcessQueueInfo {
 	s := p.segment

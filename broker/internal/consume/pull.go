@@ -165,7 +165,10 @@ func (q *Pull) serve() pullOutcome {
 	if ok, outcome := q.check(); !ok {
 		return outcome
 	}
-	if q.static.queue != nil {
+	if queue := q.static.queue; queue != nil {
+		if q.first && q.static.segment() != queue.Head { // the diagnosis finds the owner of all segments there
+			q.svc.o.Offsets.NotePuller(q.group.Name, q.topic.Name, queue.Head.QueueID, q.Conn.ID())
+		}
 		if outcome, done := q.beginStatic(); done {
 			return outcome
 		} else if q.leadBack() {

@@ -1,6 +1,7 @@
 package operations_test
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -103,4 +104,20 @@ func TestToolsFilterIsNoMembersOnAFormerBroker(t *testing.T) {
 		member.Commit("g", "T", 1, 100)
 		require.Equal(f, []string{"healthy: "}, f.findings())
 	})
+}
+
+func TestDiagnosisKnowsWhoReadsAFormerSegmentWithoutItsReport(t *testing.T) {
+	for _, pulls := range []bool{true, false} {
+		afterAMove(t, func(f *fleet, c *StaticCluster) {
+			member := c.B.Dial()
+			member.Beat("c", Consumer(f, "g", 1, "T *"))
+			c.A.Dial().Beat("c", Consumer(f, "g", 1, "T *"))
+			if pulls {
+				member.Do(PullRequest("g", "T", 1, 1, 0))
+			}
+			Elapse(time.Minute)
+			got := f.findings()
+			require.Equal(f, !pulls, slices.Contains(got, "unowned-queue: "), got)
+		})
+	}
 }
