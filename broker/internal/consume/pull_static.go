@@ -172,6 +172,23 @@ func (q *Pull) leadBack() (answered bool) {
 	return true
 }
 
+// moveToGroup answers with the group's offset, in whichever segment, or else with the start of the queue.
+func (q *Pull) moveToGroup() pullOutcome {
+	svc, queue, from := q.svc, q.static.queue, q.asked.offset
+	h := codec.QueryConsumerOffsetRequestHeader{ConsumerGroup: q.group.Name, Topic: queue.Topic, SetZeroIfNotFound: new(false)}
+	return q.answerLater(func(res *Result) {
+		at, err := svc.o.StaticQueues.ConsumerOffset(queue, h, svc.QueryOffset)
+		if err != nil {
+			if res.Code, res.Remark = refusal.Of(err); res.Code != codec.RespQueryNotFound {
+				return
+			}
+			at = queue.Segments[0].Start()
+		}
+		res.Code, res.Remark = codec.RespPullOffsetMoved, store.GetOffsetReset.String()
+		res.Header = codec.PullResponse{NextBeginOffset: at, MaxOffset: max(at, from)}
+	})
+}
+
 // NoteLogicalOffset tells that a query has found a group at an offset in a queue of a static topic.
 func (svc *Service) NoteLogicalOffset(group string, queue *statictopic.Queue, at codec.QueueOffset) {
 	if svc.owesResets(group) {

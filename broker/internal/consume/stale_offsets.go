@@ -319,6 +319,9 @@ func (q *Pull) checkStaleGroup(deleted *stale.Topic, mayBroadcast bool, own *cli
 		if own.LedFrom, own.OldCommit = at, span.From; span.From == 0 {
 			own.OldCommit = at - maxFetchedAhead
 		}
+		if !hasCommitted && q.static.index > 0 {
+			return q.moveToGroup(), true
+		}
 		return q.moveTo(safe, store.GetOffsetReset), true
 	case q.Header.Physical: // it comes from another broker, which sends no heartbeat
 	case own.Unrecorded && mayBroadcast && !hasCommitted && !own.Chosen: // only its heartbeat tells which member it is

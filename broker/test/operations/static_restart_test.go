@@ -11,6 +11,7 @@ import (
 
 	. "skylark/broker/internal/brokertest"
 	"skylark/codec"
+	"skylark/codec/body"
 	"skylark/internal/vfs"
 	"skylark/reactor/mem"
 )
@@ -71,5 +72,31 @@ func TestUnconfirmedTailOfAFormerSegmentIsNotSkipped(t *testing.T) {
 				})
 			})
 		}
+	}
+}
+
+func TestOldOffsetSkipsNoSegmentOfATopicThatIsCreatedAgain(t *testing.T) {
+	for _, want := range [][]string{{"w", "x", "y", "z"}, {"x", "y", "z"}} {
+		afterAMove(t, func(f *fleet, c *StaticCluster) {
+			m := runConsumer(c.B, "one", body.Clustering, 1)
+			m.read()
+			m.autoCommit(m.at)
+			f.must("topic delete", "topic=T")
+			Elapse(5 * time.Second)
+			c = StaticClusterOf(f.T, f.a, f.b)
+			c.Send(c.A, "w")
+			c.Send(c.A, "x")
+			if want[0] == "x" {
+				c.A.Commit("g", "T", 1, 1)
+			}
+			c.BeginMove(c.A, c.B)
+			c.Place(c.B, 100)
+			c.Send(c.B, "y")
+			c.Send(c.B, "z")
+			Elapse(2 * time.Second)
+			m.autoCommit(m.at)
+			require.Equal(f, want, m.read())
+			require.Empty(f, m.read())
+		})
 	}
 }
