@@ -19,6 +19,7 @@ type askedEnds struct {
 	remote                bool   // its answer is unknown here
 	// A seek asks for the first offset, and then for the end.
 	seeking, sought bool
+	searched        bool // it has asked for the offset at a time
 }
 
 func (e askedEnds) include(at codec.QueueOffset) bool { return e.first <= at && at <= e.last }
@@ -109,6 +110,11 @@ func NoteFirstOffset(c reactor.Conn, topic string, id int32) {
 	changeStarts(c, func(st *Starts) { st.putEnds(topic, id).seeking = true })
 }
 
+// NoteSearch records that a client has asked for the offset at a time.
+func NoteSearch(c reactor.Conn, topic string, id int32) {
+	changeStarts(c, func(st *Starts) { st.putEnds(topic, id).searched = true })
+}
+
 // NoteNoOffset records that a client was told that its group has no offset in a queue.
 func NoteNoOffset(c reactor.Conn, group, topic string, id int32) {
 	changeStarts(c, func(st *Starts) {
@@ -118,7 +124,7 @@ func NoteNoOffset(c reactor.Conn, group, topic string, id int32) {
 }
 
 // BeginsGroup reports, once, that a consumer has chosen a pull's offset because its clustering group has none. atEnd tells
-// the queue's end from its start or a timestamp. A seek is the application's choice, and does not count.
+// the queue's end from a timestamp. A seek, or an offset that it has not asked for, is the application's choice.
 func (st *Starts) BeginsGroup(group, topic string, id int32, at codec.QueueOffset) (begins, atEnd bool) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
@@ -127,8 +133,8 @@ func (st *Starts) BeginsGroup(group, topic string, id int32, at codec.QueueOffse
 		return false, false
 	}
 	e := st.endsOf(topic, id)
-	p.noOffset = false
-	return !e.sought, e.askedAfter(0) && e.include(at)
+	p.noOffset, atEnd = false, e.askedAfter(0) && e.include(at)
+	return atEnd || e.searched && !e.sought, atEnd
 }
 
 // LitePull describes a pull at an end that a lite pull consumer has just asked for.

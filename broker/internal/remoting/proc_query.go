@@ -82,6 +82,7 @@ func belongsTo(record []byte, topic string) bool {
 }
 
 func (p *queryProcessor) searchOffset(r *rpc.Request, h *codec.SearchOffsetRequestHeader) response {
+	clients.NoteSearch(r.Conn(), h.Topic, h.QueueID)
 	answer := p.answering(r, h.Topic, h.QueueID)
 	if resp, ok := p.static.serve(r, &h.TopicHeader, h.Topic, h.QueueID, func(q *statictopic.Queue) response {
 		return answer(p.static.SearchOffset(q, h.Timestamp, h.Upper()))

@@ -219,6 +219,15 @@ func TestGroupThatBeginsAtATimestampMissesNothingOnABrokerThatWasAway(t *testing
 	})
 }
 
+// An application that keeps its own offsets may ask for the group's first, and need not be at the end.
+func TestGroupThatChoosesItsOwnOffsetIsNotResetOnABrokerThatWasAway(t *testing.T) {
+	withOldTopic(t, func(f *fleet) {
+		absences["restart"](f, func() { f.beginOnA("own") })
+		f.b.SendN("T", 0, 3)
+		require.Equal(f, []string{"m2"}, beginPullingAt(f, "own", 0, func(*Peer) codec.QueueOffset { return 4 }))
+	})
+}
+
 // overlapOutages has some groups begin on broker-a during an absence of broker-b. Then broker-b gets three messages while
 // broker-a is down, both are down for hours, and broker-b returns first.
 func (f *fleet) overlapOutages(groups ...string) {
