@@ -1,6 +1,7 @@
 package clients
 
 import (
+	"maps"
 	"slices"
 	"strings"
 
@@ -111,27 +112,32 @@ func (svc *Service) keepStarts(reg *conn.Registration, added []string) (changed 
 	if !maySkip || len(reg.Client.ID) > stale.MaxClientIDBytes || svc.o.OweTopic == nil || svc.o.Self.IsSlave() {
 		return false
 	}
+	subs := reg.Subscription
+	if members := svc.members.Get(reg.Group); reg.WithoutSub && members != nil { // only to end the entries that it has
+		subs = slices.Collect(maps.Values(members.Subscriptions()))
+	}
 	var early []stale.Reader
-	for _, sub := range reg.Subscription {
+	for _, sub := range subs {
 		r := stale.Reader{Group: reg.Group, ClientID: reg.Client.ID, Topic: sub.Data.Topic}.BeforeTopic()
 		since, pulls := svc.o.Stale.IdleSince(r), reg.Type == body.ConsumeActively
 		t, isNew := svc.o.Topics.Get(r.Topic), since == 0 && slices.Contains(added, r.Topic)
 		if t == nil || isNew && !pulls && svc.isClosed(r.Group, t) {
-			if since == 0 && len(r.Topic) <= codec.MaxTopicLength && !codec.IsRetryTopic(r.Topic) {
+			if since == 0 && !reg.WithoutSub && len(r.Topic) <= codec.MaxTopicLength && !codec.IsRetryTopic(r.Topic) {
 				early = append(early, r)
 			}
 			continue
 		} else if isNew && pulls {
 			since = reg.Client.LastUpdate
 		}
-		if since == stale.Always && !pulls && hasBegun(reg.Client.Conn, r.Group, r.Topic) {
-			svc.o.Stale.ClearIdle(r) // it has run through the deletion, so it sends no first pull that would end the entry
-			continue
-		} else if since == 0 {
+		if since == 0 {
 			continue
 		}
 		svc.o.OweTopic(insight.Reader{Group: r.Group, Topic: r.Topic, Client: r.ClientID}, since)
-		if changed = true; pulls { // a push consumer's entry explains its lack of offsets, and ends with its first pull
+		begun := begunQueues(reg.Client.Conn, r.Group, r.Topic)
+		for _, id := range begun { // no first pull will end these entries
+			svc.o.Stale.ClearIdle(stale.Reader{Group: r.Group, ClientID: r.ClientID, Topic: r.Topic, QueueID: id})
+		}
+		if changed = true; pulls || len(begun) > 0 { // a push consumer's entry explains its lack of offsets until it has begun
 			svc.o.Stale.ClearIdle(r)
 		}
 	}

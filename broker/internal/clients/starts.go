@@ -141,14 +141,16 @@ func (st *Starts) Begun(group, topic string, id int32) {
 	st.begun[groupQueue{group, topic, id}] = true
 }
 
-// hasBegun reports whether Begun was called for any queue of a topic.
-func hasBegun(c reactor.Conn, group, topic string) (begun bool) {
+// begunQueues lists the queues of a topic for which Begun was called.
+func begunQueues(c reactor.Conn, group, topic string) (ids []int32) {
 	changeStarts(c, func(st *Starts) {
 		for queue := range st.begun {
-			begun = begun || queue.group == group && queue.topic == topic
+			if queue.group == group && queue.topic == topic {
+				ids = append(ids, queue.id)
+			}
 		}
 	})
-	return begun
+	return ids
 }
 
 // Recorded reports whether the consumer is on record as a reader of a physical queue, or no more can be noted.

@@ -143,8 +143,7 @@ const inheritedMillis = 3_600_000
 
 // idleSince returns from when on, in ms, the sender of a pull is owed a queue that has given it nothing so far, or 0.
 func (q *Pull) idleSince() int64 {
-	r := q.reader()
-	since := cmp.Or(q.svc.o.Stale.IdleSince(r), q.svc.o.Stale.IdleSince(r.BeforeTopic())) // no heartbeat may have come here
+	since := q.svc.o.Stale.OwedSince(q.reader())
 	if since == 0 || q.isLite() || !clients.Reported(q.Conn, q.group.Name, q.topic.Name).LacksFile {
 		return since
 	}

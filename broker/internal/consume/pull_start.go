@@ -157,7 +157,7 @@ func (q *Pull) beginBroadcast(starts *clients.Starts, members *conn.Consumers) (
 		return pullWouldWait, true
 	}
 	since, lastSkipped := never, queuestart.StoredBy(st, topic, id, pull.From-1)
-	if lastSkipped >= pull.Horizon || q.relayed() || q.svc.o.Stale.IdleSince(q.reader()) != 0 {
+	if lastSkipped >= pull.Horizon || q.relayed() || q.svc.o.Stale.OwedSince(q.reader()) != 0 {
 		if since, outcome, done = q.reportedStart(pull, id); done {
 			return outcome, true
 		}
@@ -188,17 +188,22 @@ func (q *Pull) beginBroadcast(starts *clients.Starts, members *conn.Consumers) (
 		q.refused = true
 		return q.moveTo(start, store.GetNoMatchedMessage), true
 	}
-	q.svc.noteBegun(starts, group, q.reader(), q.Forwarded != 0)
+	q.svc.noteBegun(starts, group, q.reader(), q.isMember(members))
 	q.noteLacksOffset(pull, members)
 	return outcome, false
 }
 
+// isMember reports whether the consumer's heartbeat for the group has come here.
+func (q *Pull) isMember(members *conn.Consumers) bool {
+	return q.Forwarded == 0 && members != nil && members.Has(q.Conn)
+}
+
 // noteBegun ends the checks of a consumer's start in a queue. It waits if the queue was added while the consumer was away.
-func (svc *Service) noteBegun(starts *clients.Starts, starter string, r stale.Reader, forwarded bool) {
+func (svc *Service) noteBegun(starts *clients.Starts, starter string, r stale.Reader, isMember bool) {
 	if starts.Begun(starter, r.Topic, r.QueueID); svc.o.Self.IsSlave() {
 		return
 	}
-	if svc.o.Stale.ClearIdle(r); !forwarded { // else the topic's entry may still stand for the other queues
+	if svc.o.Stale.ClearIdle(r); isMember { // else the topic's entry may still stand for the other queues
 		svc.o.Stale.ClearIdle(r.BeforeTopic())
 	}
 }
@@ -225,8 +230,8 @@ func (q *Pull) beginStatic() (outcome pullOutcome, done bool) {
 	} else if q.relayed() {
 		pull.AtEnd = clients.SessionOf(q.Conn).AtEnd(queue.Topic, id, end)
 	}
-	reader := q.reader()
-	if !q.MayWait && cmp.Or(svc.o.Stale.IdleSince(reader), svc.o.Stale.IdleSince(reader.BeforeTopic())) != 0 {
+	reader, isMember := q.reader(), q.isMember(members)
+	if !q.MayWait && svc.o.Stale.OwedSince(reader) != 0 {
 		return pullWouldWait, true
 	}
 	since, outcome, done := q.reportedStart(pull, queue.Head.QueueID)
@@ -236,7 +241,7 @@ func (q *Pull) beginStatic() (outcome pullOutcome, done bool) {
 		since = min(since, pull.HeartbeatAt)
 	}
 	if since == never || end <= 0 {
-		svc.noteBegun(starts, group, reader, q.Forwarded != 0)
+		svc.noteBegun(starts, group, reader, isMember)
 		q.noteLacksOffset(pull, members)
 		return outcome, false
 	}
@@ -244,7 +249,7 @@ func (q *Pull) beginStatic() (outcome pullOutcome, done bool) {
 	return q.answerStart(since, func(at codec.QueueOffset) codec.QueueOffset {
 		if at >= pull.From {
 			at = end
-			svc.noteBegun(starts, group, reader, peer.Forwarded != 0)
+			svc.noteBegun(starts, group, reader, isMember)
 		}
 		if pull.AtEnd { // else the offset may still be one of a deleted topic
 			svc.NoteAnswer(peer, queue.Topic, id, at)

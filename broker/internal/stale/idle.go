@@ -47,6 +47,11 @@ func (r Reader) name() string {
 // IdleSince returns the time in ms since which a reader has got nothing, or 0. It does not wait.
 func (t *Table) IdleSince(r Reader) int64 { return t.millisOf(r.name()) }
 
+// OwedSince is IdleSince, or else that of BeforeTopic, which a heartbeat has yet to spread over the queues.
+func (t *Table) OwedSince(r Reader) int64 {
+	return cmp.Or(t.IdleSince(r), t.IdleSince(r.BeforeTopic()))
+}
+
 // EarliestIdle is the earliest IdleSince of a group's consumers in a queue, or before its topic. It walks the whole table.
 func (t *Table) EarliestIdle(r Reader) (since int64) {
 	r.ClientID = ""

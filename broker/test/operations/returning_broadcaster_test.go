@@ -270,3 +270,97 @@ func TestBroadcasterMissesNothingWhileItsGroupChangesItsModel(t *testing.T) {
 		require.Equal(f, []string{"first"}, c.read(nil))
 	})
 }
+
+func TestBroadcasterThatStopsBeforeItFindsARecreatedTopicsFurtherQueueMissesNothing(t *testing.T) {
+	for name, lose := range map[string]func(*fleet, *pusher){
+		"it has run through the deletion": func(f *fleet, c *pusher) { f.a.RemoveTopic("T"); c.beat() },
+		"it has reconnected meanwhile": func(f *fleet, c *pusher) {
+			c.Close()
+			Elapse(time.Second)
+			f.a.RemoveTopic("T")
+			f.a.CreateTopic("T", 2, 6)
+			startPusher(f.T, f.a, "other", body.FromLastOffset).beat()
+			*c = startPusher(f.T, f.a, "c", body.FromLastOffset)
+			c.Pulled(c.pullQueue(0, 0))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			twoBrokers(t, "", func(f *fleet) {
+				c := startPusher(f.T, f.a, "c", body.FromLastOffset).beat()
+				c.Pulled(c.pullQueue(0, 0))
+				lose(f, &c)
+				f.a.CreateTopic("T", 2, 6)
+				c.beat().Close()
+				f.fillQueueOne(&f.a)
+				require.Equal(f, firstAndSecond, restarted{"c", body.ConsumePassively, keptFile}.read(f, f.a))
+			})
+		})
+	}
+}
+
+// A DefaultMQPullConsumer reports no queues, and its application may begin each run at the end.
+func TestPullBroadcasterThatRanThroughARecreationGetsNoHistory(t *testing.T) {
+	twoBrokers(t, "", func(f *fleet) {
+		start := func() pusher {
+			c := startPusher(f.T, f.a, "c", body.FromLastOffset)
+			c.data.ConsumeType = body.ConsumeActively
+			c.Serve = func(req *codec.Command) *codec.Command {
+				resp := codec.NewResponse(req, codec.RespSuccess, "")
+				resp.Body, _ = body.Encode(&body.ConsumerRunningInfo{SubscriptionSet: c.data.SubscriptionDataSet,
+					Properties: map[string]string{"messageModel": string(body.Broadcasting)}})
+				return resp
+			}
+			return c.beat()
+		}
+		f.a.CreateTopic("T", 2, 6)
+		Elapse(time.Minute)
+		c := start()
+		require.Empty(f, c.read(nil))
+		f.a.RemoveTopic("T")
+		f.a.CreateTopic("T", 2, 6)
+		f.a.MustSend("T", 1, "", "first")
+		require.Equal(f, []string{"first"}, Bodies(f, c.pull(0)))
+		c.beat().Close()
+		Elapse(3 * time.Minute)
+		require.Empty(f, start().read(nil))
+	})
+}
+
+func TestSecondConsumerOfAProcessGetsAllQueuesOfAnOwedTopicBeforeItsHeartbeat(t *testing.T) {
+	twoBrokers(t, "", func(f *fleet) {
+		f.a.RemoveTopic("T")
+		beatAndStop(f, f.a, body.ConsumePassively)
+		f.a.CreateTopic("T", 2, 6)
+		f.fillQueueOne(&f.a)
+		startPusher(f.T, f.a, "other", body.FromLastOffset).beat()
+		c := startPusher(f.T, f.a, "c", body.FromLastOffset)
+		c.Beat(c.id, Consumer(f, "g", 1, "T *"))
+		c.Pulled(c.pullQueue(0, 0))
+		require.Equal(f, firstAndSecond, c.read(func() { c.beat() }))
+		c.pull(0)
+		c.beat().Close()
+		Elapse(3 * time.Minute)
+		require.Empty(f, restarted{"c", body.ConsumePassively, noOffset}.read(f, f.a), "it has begun since")
+	})
+}
+
+// With useHeartbeatV2, a running consumer's heartbeats name no topics.
+func TestHeirOfABroadcasterWithShortHeartbeatsGetsNoHistoryOfARecreatedTopic(t *testing.T) {
+	twoBrokers(t, "", func(f *fleet) {
+		f.a.CreateTopic("T", 2, 6)
+		c := startPusher(f.T, f.a, "c", body.FromLastOffset).beat()
+		require.Empty(f, c.read(nil))
+		f.a.RemoveTopic("T")
+		f.a.CreateTopic("T", 2, 6)
+		f.a.MustSend("T", 1, "", "first")
+		require.Equal(f, []string{"first"}, Bodies(f, c.pull(0)))
+		short := *c.data
+		short.SubscriptionDataSet = nil
+		hb := Heartbeat(c.id, &short)
+		hb.HeartbeatFingerprint, hb.WithoutSub = 7, true
+		Permitted(f, c.TryBeat(hb))
+		c.Close()
+		Elapse(3 * time.Minute)
+		require.Empty(f, restarted{"c", body.ConsumePassively, noOffset}.read(f, f.a))
+	})
+}
