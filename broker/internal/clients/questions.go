@@ -43,7 +43,12 @@ func MayBeSDK(language codec.LanguageCode, version int, h *codec.PullMessageHead
 
 // IsSDK goes by the client's heartbeat or report, and by MayBeSDK until one is due. RocketMQ's proxy sends neither.
 func (s *Session) IsSDK(mayBe bool, clk clock.Clock) bool {
-	return mayBe && s.ClientID.Load() == nil && clock.Steady(clk)-s.opened < HeartbeatWaitMillis || s.sdk.Load()
+	return mayBe && s.AwaitsHeartbeat(0, clk) || s.sdk.Load()
+}
+
+// AwaitsHeartbeat reports whether the client has sent no heartbeat, and none was due yet some ms ago.
+func (s *Session) AwaitsHeartbeat(ago int64, clk clock.Clock) bool {
+	return s.ClientID.Load() == nil && clock.Steady(clk)-ago-s.opened < HeartbeatWaitMillis
 }
 
 func isGoSDK(language codec.LanguageCode, version int) bool {

@@ -162,10 +162,11 @@ func (q *Pull) beginBroadcast(starts *clients.Starts, members *conn.Consumers) (
 			return outcome, true
 		}
 	}
-	if pull.AtEnd && q.MayBeSDK && q.Forwarded == 0 && members != nil && !members.Has(q.Conn) {
+	if waited := q.Millis - pull.FirstAt; pull.AtEnd && q.MayBeSDK && q.Forwarded == 0 && members != nil &&
+		clients.SessionOf(q.Conn).AwaitsHeartbeat(waited, q.svc.o.Clock) {
 		// It may be any of the members that are owed earlier messages. Its heartbeat will tell.
 		if owed := q.svc.o.Stale.EarliestIdle(q.reader()); owed != 0 && owed < since && owed <= lastSkipped {
-			if since = owed; q.Millis-pull.FirstAt < clients.HeartbeatWaitMillis {
+			if since = owed; waited < clients.HeartbeatWaitMillis {
 				_, outcome = q.refuse(codec.RespSubscriptionNotExist, awaitsHeartbeat, 0)
 				return outcome, true
 			}

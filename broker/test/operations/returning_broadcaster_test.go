@@ -364,3 +364,20 @@ func TestHeirOfABroadcasterWithShortHeartbeatsGetsNoHistoryOfARecreatedTopic(t *
 		require.Empty(f, restarted{"c", body.ConsumePassively, noOffset}.read(f, f.a))
 	})
 }
+
+func TestNewBroadcasterWaitsForNoHeartbeatThatWouldTellNothing(t *testing.T) {
+	for name, before := range map[string]func(pusher){
+		"another consumer of its process has named the client": func(c pusher) { c.Beat(c.id, Consumer(c.T, "g", 1, "T *")) },
+		"its connection carries no heartbeats":                 func(c pusher) { c.begin(); Elapse(time.Minute) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			twoBrokers(t, "", func(f *fleet) {
+				f.addQueueWhileStopped()
+				startPusher(f.T, f.a, "other", body.FromLastOffset).beat()
+				c := startPusher(f.T, f.a, "new", body.FromLastOffset)
+				before(c)
+				require.Empty(f, c.read(nil))
+			})
+		})
+	}
+}
