@@ -66,7 +66,11 @@ func (svc *Service) adoptEarly(list []insight.EarlyReader, earliest int64) {
 	for _, e := range list {
 		r := stale.Reader{Group: e.Group, ClientID: e.Client, Topic: e.Topic}
 		if !known[e.Reader] && svc.isOrdinary(r.Topic) && svc.o.Writable(r.Topic) == nil && svc.o.Stale.IdleSince(r) == 0 {
-			adopted[r.BeforeTopic()] = max(e.Since, earliest)
+			since := e.Since // drains do not wait for stale.Always, so it is kept wherever it owes no more
+			if since != stale.Always || svc.firstStoreTime(r.Topic) < earliest {
+				since = max(since, earliest)
+			}
+			adopted[r.BeforeTopic()] = since
 		}
 	}
 	svc.o.Stale.AddIdleEach(maps.All(adopted))

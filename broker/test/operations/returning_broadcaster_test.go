@@ -381,3 +381,14 @@ func TestNewBroadcasterWaitsForNoHeartbeatThatWouldTellNothing(t *testing.T) {
 		})
 	}
 }
+
+func TestDrainOnAnotherBrokerWaitsForNoBroadcasterOfADeletedTopic(t *testing.T) {
+	twoBrokers(t, "", func(f *fleet) {
+		f.runInQueueZero(body.ConsumePassively)
+		f.must("topic delete", "topic=T")
+		f.b.CreateTopic("T", 2, 6)
+		f.b.MustSend("T", 1, "", "unread")
+		Elapse(time.Minute)
+		f.must("topic update", "topic=T queues=1")
+	})
+}
