@@ -93,7 +93,7 @@ type pendingSend struct {
 	storedIn       int32  // the queue it was put to
 	holdingTopic   string // the topic it was put to, if not its own
 	inner          bool   // an inner batch
-	late           bool   // see Batch.isLate
+	repeats        bool   // see Batch.senderRepeats
 	event          stats.Event
 	dead           *stats.Series
 	recall         []byte // handle of a timer message
@@ -146,7 +146,7 @@ func (batch *Batch) Add(req *Request) error {
 		}
 		return nil
 	}
-	if m.WaitStoreMsgOK && (holdsFailures(t) || batch.isLate()) {
+	if m.WaitStoreMsgOK && (holdsFailures(t) || batch.senderRepeats()) {
 		if err := svc.o.Durable.Stranded(); err != nil {
 			return err
 		}
@@ -223,7 +223,7 @@ func (batch *Batch) pending(t *topic.Topic) pendingSend {
 	batch.ids = append(batch.ids, batch.resp.TransactionID...)
 	return pendingSend{tag: batch.req.Tag, oneway: batch.req.Oneway, wait: batch.msg.WaitStoreMsgOK,
 		queueID: batch.queueID, storedIn: batch.msg.QueueID, topic: t, holdingTopic: delivery.HoldingTopic(&batch.msg),
-		inner: batch.inner, event: batch.event, dead: batch.dead, static: batch.static, late: batch.isLate(),
+		inner: batch.inner, event: batch.event, dead: batch.dead, static: batch.static, repeats: batch.senderRepeats(),
 		recall: batch.resp.RecallHandle, idStart: start, idEnd: len(batch.ids)}
 }
 
@@ -334,7 +334,7 @@ func (batch *Batch) Finish() (waiting int) {
 // AwaitDurable is durable.Waiter.Await for the waiting responses. The caller passes the outcome to Complete.
 func (batch *Batch) AwaitDurable(done func(store.PutStatus)) bool {
 	batch.chargeWait()
-	if slices.ContainsFunc(batch.waiting, func(w pendingSend) bool { return !w.late && !holdsFailures(w.topic) }) {
+	if slices.ContainsFunc(batch.waiting, func(w pendingSend) bool { return !w.repeats && !holdsFailures(w.topic) }) {
 		return batch.svc.o.Durable.Await(batch.end, done)
 	}
 	return batch.svc.o.Durable.AwaitRetries(batch.end, done)
@@ -364,14 +364,20 @@ func (batch *Batch) Complete(status store.PutStatus) {
 	for i := range batch.waiting {
 		if w := &batch.waiting[i]; mayBeLost && holdsFailures(w.topic) {
 			batch.respond(codec.RespSystemError, wording.Errorf("the message is not confirmed: %v", status), w)
-		} else if lasts && w.late {
+		} else if lasts && w.repeats {
 			batch.respond(codec.RespSuccess, nil, w)
-		} else if w.late && status == store.SlaveNotAvailable { // its sender would take that code for fixed roles
+		} else if w.repeats && status == store.SlaveNotAvailable { // its sender would take that code for fixed roles
 			batch.respond(codec.RespFlushSlaveTimeout, nil, w)
 		} else {
 			batch.respond(code, cause, w)
 		}
 	}
+}
+
+// senderRepeats reports whether the sender stores another copy after each timeout. An acting master does so with the
+// messages that it passes on, and a former broker of a static topic's queue with late ones.
+func (batch *Batch) senderRepeats() bool {
+	return string(batch.req.Header.ProducerGroup) == codec.InnerProducerGroup
 }
 
 // holdsFailures reports whether t has retries or dead letters. A Java consumer that sends one itself takes the codes for a

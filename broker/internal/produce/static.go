@@ -22,8 +22,7 @@ func (batch *Batch) toPhysical(h *codec.SendMessageHeader) error {
 	return err
 }
 
-// isLate reports whether a former broker of a static topic's queue forwards the message. It repeats that until it succeeds,
-// as a consumer does with a retry.
+// isLate reports whether a former broker of a static topic's queue forwards the message.
 func (batch *Batch) isLate() bool {
 	return batch.static != nil && string(batch.req.Header.ProducerGroup) == codec.InnerProducerGroup
 }
