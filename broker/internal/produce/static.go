@@ -24,7 +24,7 @@ func (batch *Batch) toPhysical(h *codec.SendMessageHeader) error {
 
 // isLate reports whether a former broker of a static topic's queue forwards the message.
 func (batch *Batch) isLate() bool {
-	return batch.static != nil && string(batch.req.Header.ProducerGroup) == codec.InnerProducerGroup
+	return batch.static != nil && batch.senderRepeats()
 }
 
 // toLogical translates the response for a static topic. The offset of a message that waits in another topic stays, because

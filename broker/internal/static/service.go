@@ -185,7 +185,7 @@ func (svc *Service) request(topic, broker string, req *codec.Command) (*codec.Co
 
 // ForLiteField marks a pull that a leader makes for a lite pull consumer. With that consumer's flag, resets would take the
 // leader's connection for the consumer's.
-const ForLiteField = "forLitePull"
+const ForLiteField = "skylarkForLitePull"
 
 // Pull reads a segment on another broker. h names the physical queue.
 func (svc *Service) Pull(s *statictopic.Segment, h *codec.PullMessageHeader, forLite bool) (*client.PullResult, error) {
