@@ -85,7 +85,7 @@ func (g *grower) pullFromEnd(s *session, master *machine, group string, id int32
 	req := codec.NewRequest(codec.ReqPullMessage)
 	(&codec.PullMessageHeader{ConsumerGroup: []byte(group), Topic: []byte(growingTopic), QueueID: id, QueueOffset: at,
 		MaxMsgNums: 32, SysFlag: codec.PullFlagSuspend, SuspendTimeoutMillis: 1}).Encode(req)
-	if answer := s.callAt(master, req); answer != nil && answer.Code == codec.RespPullRetryImmediately {
+	if answer := g.pullListed(s, master, req); answer != nil && answer.Code == codec.RespPullRetryImmediately {
 		at = skipsTo(answer)
 	}
 	return g.readQueue(master, stoppedPulls, slot{growingTopic, id, at})

@@ -209,12 +209,7 @@ func skipsTo(answer *codec.Command) codec.QueueOffset {
 // readQueue pulls a queue from the given place to its end.
 func (r *rig) readQueue(m *machine, group string, from slot) (all []delivery) {
 	for {
-		var answer *codec.Command
-		// Until a master has listed the tier, a consumer keeps its offset and waits.
-		within(2*listTime+max(time.Until(r.relistedAt), 0), func() bool {
-			answer = r.observer.callAt(m, pull(group, from))
-			return answer == nil || !r.has(tiered) || !strings.HasPrefix(answer.Remark, "store: ")
-		})
+		answer := r.pullListed(r.observer, m, pull(group, from))
 		got := r.deliveries(answer)
 		if next := skipsTo(answer); next > from.offset {
 			from.offset = next
@@ -228,6 +223,15 @@ func (r *rig) readQueue(m *machine, group string, from slot) (all []delivery) {
 		}
 		all, from.offset = append(all, got...), got[len(got)-1].at.offset+1
 	}
+}
+
+// pullListed repeats a pull that a master refuses until it has listed the tier, as a consumer does, which keeps its offset.
+func (r *rig) pullListed(s *session, m *machine, req *codec.Command) (answer *codec.Command) {
+	within(2*listTime+max(time.Until(r.relistedAt), 0), func() bool {
+		answer = s.callAt(m, req.Clone())
+		return answer == nil || !r.has(tiered) || !strings.HasPrefix(answer.Remark, "store: ")
+	})
+	return answer
 }
 
 type kind string
