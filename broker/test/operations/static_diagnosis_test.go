@@ -52,15 +52,7 @@ func TestDiagnosisKnowsTheOwnerOfALogicalQueue(t *testing.T) {
 
 // The heartbeats of a lite pull consumer that assigns its queues name no filter.
 func TestLitePullsPassOverMessagesOnAFormerBroker(t *testing.T) {
-	twoBrokers(t, "", func(f *fleet) {
-		c := StaticClusterOf(f.T, f.a, f.b)
-		c.A.Commit("g", "T", 1, 0)
-		for _, tag := range []string{"Y", "X", "Y"} {
-			c.A.MustSend("T", 1, "TAGS\x01"+tag, tag)
-		}
-		c.BeginMove(c.A, c.B)
-		c.Place(c.B, 100)
-		Elapse(2 * time.Second)
+	beforeAMove(t, func(f *fleet, c *StaticCluster) {
 		pull := func(tag string, at codec.QueueOffset) {
 			c.B.Do(PullWith("g", "T", 1, at, func(h *codec.PullMessageHeader) {
 				h.Subscription, h.SysFlag = []byte(tag), h.SysFlag|codec.PullFlagLitePull
