@@ -326,7 +326,8 @@ func (b *Broker) buildPeers(h inside.Hooks) {
 		Topics: b.topics, Groups: b.groups, Filters: b.filters, Locks: b.locks, Producers: b.producers,
 		Requesters: b.requesters, Offsets: b.offsets, Roster: b.roster, MaxOffset: b.store.MaxOffset,
 		Stale: b.stale, GreetBroadcaster: b.resets.Greet,
-		OweTopic: func(r insight.Reader, since int64) { b.newQueues.OweTopic(r, since) },
+		OweTopic:   func(r insight.Reader, since int64) { b.newQueues.OweTopic(r, since) },
+		OweBacklog: func(r insight.Reader) bool { return b.newQueues.OweBacklog(r) },
 		Notify: func(c reactor.Conn, group string) error {
 			if localproxy.IsClient(c) { // gRPC consumers do not rebalance
 				return nil

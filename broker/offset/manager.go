@@ -153,11 +153,20 @@ func (m *Manager) Commit(from netip.AddrPort, group, topic string, queueID int32
 	if old != int64(at) {
 		m.changed(c.pair)
 	}
+	if old != none && !c.pair.recommitted.Load() {
+		c.pair.recommitted.Store(true)
+	}
 	if old > int64(at) {
 		m.o.Log.Warn("consumer offset goes back", "group", group, "topic", topic, "queueId", queueID, "from", old,
 			"to", int64(at), "remote", from)
 	}
 	return nil
+}
+
+// TakeCommitted reports whether Commit has replaced an offset of a group in a topic since the last call.
+func (m *Manager) TakeCommitted(group, topic string) bool {
+	pair := m.find(group, topic)
+	return pair != nil && pair.recommitted.Swap(false)
 }
 
 // Clear removes a group's progress in a queue.

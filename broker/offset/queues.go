@@ -17,6 +17,7 @@ type queues struct {
 	uncollected atomic.Int64 // its mark for Manager.uncollected
 	unshared    atomic.Int64 // and for Manager.unshared
 	dropped     atomic.Bool  // it has left the table
+	recommitted atomic.Bool  // see Manager.TakeCommitted
 	mu          sync.Mutex
 	list        atomic.Pointer[[]*cell]
 	// filter is the subscription of the last pull.

@@ -79,6 +79,7 @@ func (svc *Service) noteBroadcaster(reg *conn.Registration) {
 	if svc.o.GreetBroadcaster != nil && !svc.o.Self.IsSlave() {
 		svc.o.GreetBroadcaster(reg.Group, reg.Client.ID)
 	}
+	clustered := svc.clusteredTopics(reg)
 	if s := SessionOf(reg.Client.Conn); s != nil {
 		svc.o.Roster.Name(&s.Unnamed, reg.Group, reg.Client.ID, svc.o.Self.IsSlave())
 	}
@@ -98,30 +99,49 @@ func (svc *Service) noteBroadcaster(reg *conn.Registration) {
 			}
 		}
 	}
-	if svc.keepStarts(reg, added) || len(added) > 0 {
+	if svc.keepStarts(reg, added, clustered) || len(added) > 0 {
 		svc.o.Stale.Save()
 		svc.o.Roster.Save()
 	}
 }
 
+// subscriptionsOf returns those of the group if the heartbeat has left them out.
+func (svc *Service) subscriptionsOf(reg *conn.Registration) []*conn.Subscription {
+	if members := svc.members.Get(reg.Group); reg.WithoutSub && members != nil {
+		return slices.Collect(maps.Values(members.Subscriptions()))
+	}
+	return reg.Subscription
+}
+
+// clusteredTopics returns a broadcasting consumer's topics in which its group's offsets, if any, still say what has been
+// consumed: they were committed after the last heartbeat of any broadcasting member, or there has never been such a member.
+func (svc *Service) clusteredTopics(reg *conn.Registration) (topics []string) {
+	for _, sub := range svc.subscriptionsOf(reg) {
+		if name := sub.Data.Topic; svc.o.Offsets.TakeCommitted(reg.Group, name) ||
+			!svc.o.Roster.HasNamed(reg.Group, name) && !svc.o.Stale.Unrecorded(name) {
+			topics = append(topics, name)
+		}
+	}
+	return topics
+}
+
 // keepStarts keeps a consumer's start for its next run, wherever it may stop without an offset. That is so in a topic that
 // does not exist yet, in a new one that it may not read yet, and in those that a pull consumer has just added: Java's may
-// take its queues only 20 s after its heartbeat. keepStarts reports whether the table of starts may have changed.
-func (svc *Service) keepStarts(reg *conn.Registration, added []string) (changed bool) {
+// take its queues only 20 s after its heartbeat. In the clustered topics, a new consumer starts at its group's offsets.
+// keepStarts reports whether the table of starts may have changed.
+func (svc *Service) keepStarts(reg *conn.Registration, added, clustered []string) (changed bool) {
 	maySkip := startsAtEnd(reg.From) || reg.From == body.FromTimestamp && reg.Type == body.ConsumePassively
 	if !maySkip || len(reg.Client.ID) > stale.MaxClientIDBytes || svc.o.OweTopic == nil || svc.o.Self.IsSlave() {
 		return false
 	}
-	subs := reg.Subscription
-	if members := svc.members.Get(reg.Group); reg.WithoutSub && members != nil { // only to end the entries that it has
-		subs = slices.Collect(maps.Values(members.Subscriptions()))
-	}
 	var early []stale.Reader
-	for _, sub := range subs {
+	for _, sub := range svc.subscriptionsOf(reg) { // a heartbeat without them only ends the entries that it has
 		r := stale.Reader{Group: reg.Group, ClientID: reg.Client.ID, Topic: sub.Data.Topic}.BeforeTopic()
 		since, pulls := svc.o.Stale.IdleSince(r), reg.Type == body.ConsumeActively
 		t, isNew := svc.o.Topics.Get(r.Topic), since == 0 && slices.Contains(added, r.Topic)
-		if t == nil || isNew && !pulls && svc.isClosed(r.Group, t) {
+		reader := insight.Reader{Group: r.Group, Topic: r.Topic, Client: r.ClientID}
+		inherits := isNew && slices.Contains(clustered, r.Topic) && svc.o.OweBacklog(reader)
+		if t == nil || isNew && !pulls && (inherits || svc.isClosed(r.Group, t)) {
 			if since == 0 && !reg.WithoutSub && len(r.Topic) <= codec.MaxTopicLength && !codec.IsRetryTopic(r.Topic) {
 				early = append(early, r)
 			}
@@ -132,7 +152,7 @@ func (svc *Service) keepStarts(reg *conn.Registration, added []string) (changed 
 		if since == 0 {
 			continue
 		}
-		svc.o.OweTopic(insight.Reader{Group: r.Group, Topic: r.Topic, Client: r.ClientID}, since)
+		svc.o.OweTopic(reader, since)
 		begun := begunQueues(reg.Client.Conn, r.Group, r.Topic)
 		for _, id := range begun { // no first pull will end these entries
 			svc.o.Stale.ClearIdle(stale.Reader{Group: r.Group, ClientID: r.ClientID, Topic: r.Topic, QueueID: id})

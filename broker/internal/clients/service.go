@@ -57,6 +57,9 @@ type Options struct {
 	GreetBroadcaster func(group, clientID string)
 	// OweTopic records that a broadcasting consumer has got nothing of a topic since a time in ms. It may be nil.
 	OweTopic func(r insight.Reader, since int64)
+	// OweBacklog records that a broadcasting consumer is owed what follows its group's offsets, and reports whether there
+	// is any. It is set if OweTopic is.
+	OweBacklog func(r insight.Reader) bool
 	// WakePulls ends a member's long polls that wait with other filters for the topics of subs. It may be nil.
 	WakePulls func(c reactor.Conn, group string, subs []*conn.Subscription)
 }

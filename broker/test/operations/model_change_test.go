@@ -1,0 +1,105 @@
+package operations_test
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	. "skylark/broker/internal/brokertest"
+	"skylark/codec"
+	"skylark/codec/body"
+)
+
+var backlog = []string{"waiting", "sent during the deploy"}
+
+// leaveBacklog is a run of the group "all" as a clustering one, which stops before the end of queue 1.
+func leaveBacklog(b *Instance) {
+	b.MustSend("T", 1, "", "consumed")
+	Elapse(time.Second)
+	b.Commit("all", "T", 0, 0)
+	b.Commit("all", "T", 1, 0)
+	b.Commit("all", "T", 1, 1)
+	b.MustSend("T", 1, "", backlog[0])
+	Elapse(2 * time.Hour)
+	b.MustSend("T", 1, "", backlog[1])
+	Elapse(3 * time.Minute)
+}
+
+func TestFirstBroadcasterGetsTheBacklogOfItsClusteringGroup(t *testing.T) {
+	before := map[string]func(f *fleet, kind body.ConsumeType){
+		"at once":         func(f *fleet, _ body.ConsumeType) { leaveBacklog(f.a) },
+		"after a restart": func(f *fleet, _ body.ConsumeType) { leaveBacklog(f.a); f.a = f.a.Kill() },
+		"it has broadcast before": func(f *fleet, kind body.ConsumeType) {
+			require.Empty(f, restarted{"earlier", kind, noOffset}.read(f, f.a))
+			leaveBacklog(f.a)
+		},
+		"it stops before its first pull": func(f *fleet, kind body.ConsumeType) {
+			leaveBacklog(f.a)
+			beatAndStop(f, f.a, kind)
+			f.a = f.a.Kill()
+		},
+	}
+	for name, prepare := range before {
+		for _, kind := range bothKinds {
+			t.Run(fmt.Sprint(name, ", ", kind), func(t *testing.T) {
+				twoBrokers(t, "", func(f *fleet) {
+					f.a.CreateTopic("T", 2, 6)
+					f.a.CreateGroup("all", nil)
+					prepare(f, kind)
+					require.Equal(f, backlog, restarted{"c", kind, noOffset}.read(f, f.a))
+					Elapse(3 * time.Minute)
+					require.Empty(f, restarted{"later", kind, noOffset}.read(f, f.a), "the group's offsets are out of date")
+				})
+			})
+		}
+	}
+}
+
+func TestFirstBroadcasterGetsTheBacklogOfAStaticTopic(t *testing.T) {
+	twoBrokers(t, "", func(f *fleet) {
+		Permitted(f, f.a.Do(StaticRequest(f.T, "T", 1, 2, func(_ *codec.CreateTopicRequestHeader,
+			d *body.TopicQueueMappingDetail) {
+			d.HostedQueues[0], d.HostedQueues[1] = d.HostedQueues[1], d.HostedQueues[0]
+		})))
+		f.a.CreateGroup("all", nil)
+		f.a.MustSend("T", 1, "", "consumed")
+		f.a.Commit("all", "T", 1, 1)
+		Elapse(time.Second)
+		f.a.MustSend("T", 1, "", "waiting")
+		Elapse(3 * time.Minute)
+		require.Equal(f, []string{"waiting"}, restarted{"c", body.ConsumePassively, noOffset}.read(f, f.a))
+	})
+}
+
+func TestFirstBroadcasterGetsTheBacklogAcrossFailovers(t *testing.T) {
+	oneQuorum(t, func(m *staticModel) {
+		c := m.c
+		c.A.CreateTopic("T", 2, 6)
+		c.A.CreateGroup("all", nil)
+		leaveBacklog(c.A)
+		m.failOver(0, func() {})
+		startPusher(m.T, c.A, "c", body.FromLastOffset).beat().Close()
+		Elapse(10 * time.Second)
+		m.failOver(0, func() {})
+		Elapse(3 * time.Minute)
+		require.Empty(m, startPusher(m.T, c.A, "later", body.FromLastOffset).beat().read(nil))
+		require.Equal(m, backlog, startPusher(m.T, c.A, "c", body.FromLastOffset).beat().read(nil))
+	})
+}
+
+func TestBroadcasterAfterARollingChangeOfModelGetsNoHistory(t *testing.T) {
+	twoBrokers(t, "", func(f *fleet) {
+		f.a.CreateTopic("T", 2, 6)
+		f.a.CreateGroup("all", nil)
+		leaveBacklog(f.a)
+		first := startPusher(f.T, f.a, "c", body.FromLastOffset).beat()
+		require.Equal(f, backlog, first.read(nil))
+		f.a.Commit("all", "T", 1, 2) // the last clustering member
+		Elapse(30 * time.Second)
+		first.beat()
+		Elapse(3 * time.Minute)
+		require.Empty(f, startPusher(f.T, f.a, "later", body.FromLastOffset).beat().read(nil))
+	})
+}
