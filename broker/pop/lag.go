@@ -26,7 +26,7 @@ func (s *Service) Lag(topic, group string, queueID int32) (l Lag) {
 	l.Inflight = t.invisible(key) + int64(len(s.order.get(key).openFrom(l.Next)))
 	t.withKeyed(key, func(k *keyorder.Queue) {
 		l.Ready = max(l.Ready-int64(k.Next-l.Next), 0) + int64(k.Held())
-		l.Inflight += int64(k.Len() - k.Held())
+		l.Inflight += int64(k.Open())
 	})
 	return l
 }
@@ -48,7 +48,7 @@ func (s *Service) RuntimeInfo(into map[string]string) {
 	inflight := int64(0)
 	s.order.each(func(k queueKey, o *orderInfo) { inflight += int64(len(o.openFrom(s.committed(k)))) })
 	s.table.Load().each(func(d *deliveries) { inflight += d.messages })
-	s.table.Load().eachKeyed(func(d *deliveries) { inflight += int64(d.keyed.Len() - d.keyed.Held()) })
+	s.table.Load().eachKeyed(func(d *deliveries) { inflight += int64(d.keyed.Open()) })
 	into["popInflightMessages"] = strconv.FormatInt(inflight, 10)
 	into["popOpenCheckPoints"] = strconv.Itoa(s.Open())
 	into["popBufferedCheckPoints"] = strconv.FormatInt(s.buffered.Load(), 10)

@@ -98,7 +98,7 @@ func (q *Queue) Apply(c *Change, p codec.PhyOffset, visible int64) *Queue {
 			m.Visible = visible
 			q.setPop(m, pop)
 		case Ack:
-			m.Acked = m.Pop != nil // Restate leaves out the deliveries
+			q.setAcked(m, m.Pop != nil) // Restate leaves out the deliveries
 		case Delay, Suspend:
 			m.Visible, m.delayed, m.suspended = visible, true, c.Op == Suspend
 		case Discount:
@@ -177,6 +177,11 @@ func (q *Queue) endDelivery(first *Message, attempt Key, reached bool) {
 	}
 }
 
+func (q *Queue) setAcked(m *Message, acked bool) {
+	q.acked += int(bit(acked, 1) - bit(m.Acked, 1))
+	m.Acked = acked
+}
+
 func (q *Queue) setPop(m *Message, p *Pop) {
 	if old := m.Pop; old != nil {
 		q.held++
@@ -187,7 +192,8 @@ func (q *Queue) setPop(m *Message, p *Pop) {
 			delete(q.attempts, old.attempt)
 		}
 	}
-	if m.Pop, m.Acked, m.suspended, m.delayed = p, false, false, false; p == nil {
+	q.setAcked(m, false)
+	if m.Pop, m.suspended, m.delayed = p, false, false; p == nil {
 		return
 	}
 	q.held--

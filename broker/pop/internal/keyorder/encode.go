@@ -107,8 +107,8 @@ func Read(r *varint.Reader, now int64) *Queue {
 		}
 		if state&isDelivered != 0 {
 			q.setPop(m, pop)
-			m.Visible, m.Acked, m.suspended = now+r.Int(), state&isAcked != 0, state&isSuspended != 0
-			m.delayed = state&isDelayed != 0
+			q.setAcked(m, state&isAcked != 0)
+			m.Visible, m.suspended, m.delayed = now+r.Int(), state&isSuspended != 0, state&isDelayed != 0
 			q.rank(q.unrank(m.Key))
 		}
 	}

@@ -75,9 +75,9 @@ type Queue struct {
 	Origin, mark codec.PhyOffset
 	markAt       codec.QueueOffset
 
-	list       []*Message // by offset; some may be finished, but not the first
-	size, held int
-	keys       keySet // the last message of each
+	list              []*Message // by offset; some may be finished, but not the first
+	size, held, acked int
+	keys              keySet // the last message of each
 	// ready has the keys that can be delivered, by offset. locked has the others, by the time at which they can.
 	ready, locked indexheap.Heap[*Message]
 	attempts      map[Key][]codec.QueueOffset
@@ -93,6 +93,9 @@ func (q *Queue) Len() int { return q.size }
 
 // Held counts the messages that wait for a delivery.
 func (q *Queue) Held() int { return q.held }
+
+// Open counts the messages that are delivered and not acknowledged.
+func (q *Queue) Open() int { return q.size - q.held - q.acked }
 
 // Floor is the first offset that is not finished.
 func (q *Queue) Floor() codec.QueueOffset {
