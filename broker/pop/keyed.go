@@ -97,6 +97,10 @@ func (s *Service) changeKeyed(t *table, q *queue, c *keyorder.Change) (end codec
 	defer d.Unlock()
 	floor := c.From
 	switch k := d.keyed; {
+	case t.serving.Load() && s.acting.Load() && k != nil && c.Op != keyorder.Deliver: // in memory only
+		c.Previous, c.From = k.Last, k.Next
+		d.setKeyed(k.Apply(c, k.Last+1, s.steady()+c.Millis))
+		return 0, nil
 	case !t.serving.Load() || s.acting.Load():
 		return 0, ErrNotServing
 	case k != nil:
@@ -161,6 +165,8 @@ func (s *Service) endKeyed(t *table, q *queue) (err error) {
 		}
 		if !s.acting.Load() {
 			_, err = s.putNote(&n)
+		} else if s.standsAt(q.queueKey, d.keyed.Floor()) {
+			s.commit(q, d.keyed.FirstUnacked())
 		}
 		if err == nil {
 			d.setKeyed(nil)
@@ -284,7 +290,14 @@ func (s *Service) ackKeyed(r *Receipt, q *queue, offsets []codec.QueueOffset) (e
 				messages = append(messages, m)
 			}
 		}
-		c = k.Acknowledge(messages)
+		if !s.acting.Load() {
+			c = k.Acknowledge(messages)
+			return
+		}
+		// The offset waits for endKeyed. At another one, a master that returns would forget the keys that are still open.
+		for _, m := range messages {
+			c.Op, c.Offsets = keyorder.Ack, append(c.Offsets, m.Offset)
+		}
 	})
 	if !slices.Contains(errs, nil) {
 		return 0, errs, false

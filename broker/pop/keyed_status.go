@@ -83,7 +83,7 @@ func (s *Service) BlockedKeys(q GroupQueue, most int) (list []BlockedKey) {
 			if len(list) == most {
 				return
 			}
-			if m.Pop != nil && (m.Failures > 0 || now-m.Pop.Time >= blockedAfterMillis) && k.IsFirst(m) {
+			if m.Pop != nil && !m.Acked && (m.Failures > 0 || now-m.Pop.Time >= blockedAfterMillis) && k.IsFirst(m) {
 				b := BlockedKey{Offset: m.Offset, Failures: m.Failures, OpenMillis: max(now-m.Pop.Time, 0)}
 				for ; m.Later() != nil; m = m.Later() {
 					b.Waiting++

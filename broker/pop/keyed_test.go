@@ -47,3 +47,34 @@ func TestAcknowledgedMessageBehindAnOpenOneIsNotInFlight(t *testing.T) {
 		expect("1")
 	})
 }
+
+// actAsMaster replaces the service by that of a slave with the same log and the saved offsets.
+func (r *rig) actAsMaster() {
+	r.kill()
+	r.slave.Store(true)
+	r.o.Acting = func() bool { return true }
+	r.Start(true)
+	require.True(r.t, r.Acting())
+}
+
+func TestActingMasterTakesTheReceiptsOfAnOrderByKey(t *testing.T) {
+	runRig(t, 0, func(t *testing.T, r *rig) {
+		r.startKeyed("abac")
+		open := r.take(3, true)
+		require.NoError(t, r.o.Offsets.Save())
+		r.actAsMaster()
+		end := r.log.MaxPhyOffset()
+		require.NoError(t, r.finish(open[0]))
+		require.ErrorIs(t, r.finish(open[0]), ErrSettled)
+		require.NoError(t, r.finish(open[2]))
+		_, _, _, err := r.ChangeInvisible(open[1], "T", "g", 0, 1, time.Hour.Milliseconds())
+		require.NoError(t, err)
+		after(2 * time.Minute)
+		require.Empty(t, r.take(4, true), "a consumer still has a key")
+		require.Equal(t, []BlockedKey{{Key: "b", Offset: 1, OpenMillis: 120_000}}, r.BlockedKeys(GroupQueue{"T", "g", 0}, 9))
+		require.Zero(t, r.committed(queueKey{"T", "g", 0}), "another offset would make a returning master forget that key")
+		require.NoError(t, r.finish(open[1]))
+		require.EqualValues(t, 3, r.take(4, true)[0].Offset)
+		require.Equal(t, end, r.log.MaxPhyOffset())
+	})
+}

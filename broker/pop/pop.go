@@ -255,6 +255,9 @@ func (s *Service) popQueue(resp *Response, set *Settings, topic string, queueID 
 		s.activate(q)
 		return
 	}
+	if s.acting.Load() { // the end of an order by key moves the offset there
+		at = max(at, s.committed(key))
+	}
 	if at != q.own && at < end && req.Lite == nil {
 		s.noteForeignCommit(q)
 	}

@@ -105,6 +105,16 @@ func (q *Queue) Floor() codec.QueueOffset {
 	return q.list[0].Offset
 }
 
+// FirstUnacked is Floor, but passes over the messages that are acknowledged without being finished.
+func (q *Queue) FirstUnacked() codec.QueueOffset {
+	for m := range q.All {
+		if !m.Acked {
+			return m.Offset
+		}
+	}
+	return q.Next
+}
+
 // Has reports whether a key has unfinished messages.
 func (q *Queue) Has(k Key) bool { return q.keys.get(k) != nil }
 
