@@ -78,3 +78,14 @@ func TestActingMasterTakesTheReceiptsOfAnOrderByKey(t *testing.T) {
 		require.Equal(t, end, r.log.MaxPhyOffset())
 	})
 }
+
+func TestSlaveWithoutTheGroupsFirstOffsetKeepsTheOrderByKey(t *testing.T) {
+	runRig(t, 0, func(t *testing.T, r *rig) {
+		r.startKeyed("ab")
+		require.NoError(t, r.finish(r.take(2, true)[0]))
+		r.actAsMaster()
+		require.Empty(t, r.take(2, true))
+		after(time.Minute)
+		require.EqualValues(t, 1, r.take(2, true)[0].Offset)
+	})
+}
