@@ -245,7 +245,7 @@ func (s *Service) restateKeyed(t *table, q *queue) {
 			return
 		}
 		origin := k.Origin
-		for _, c := range k.Restate(keyedPerRecord) {
+		for _, c := range append(k.Restate(keyedPerRecord), k.RestateDeliveries(s.skew())...) {
 			c.Previous = k.Last
 			put, err := s.putNote(&note{kind: noteKeyed, queueKey: q.queueKey, detail: c.Append(nil)})
 			if err != nil {

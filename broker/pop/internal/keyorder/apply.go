@@ -26,6 +26,8 @@ const (
 	Suspend
 	// Discount is Suspend without a new time.
 	Discount
+	// Restore is Deliver and Discount for the messages that are held. Only a Queue that began with Restate has any of them.
+	Restore
 )
 
 // Change is one record of the log.
@@ -79,7 +81,7 @@ func (q *Queue) Apply(c *Change, p codec.PhyOffset, visible int64) *Queue {
 		}
 	}
 	var pop *Pop
-	if c.Op == Deliver {
+	if c.Op == Deliver || c.Op == Restore {
 		pop = &Pop{Time: c.Time, attempt: c.Attempt}
 	}
 	for _, at := range c.Offsets {
@@ -98,11 +100,16 @@ func (q *Queue) Apply(c *Change, p codec.PhyOffset, visible int64) *Queue {
 			m.Visible = visible
 			q.setPop(m, pop)
 		case Ack:
-			q.setAcked(m, m.Pop != nil) // Restate leaves out the deliveries
+			q.setAcked(m, m.Pop != nil) // a new replica may not know the delivery
 		case Delay, Suspend:
 			m.Visible, m.delayed, m.suspended = visible, true, c.Op == Suspend
 		case Discount:
 			m.suspended = true
+		case Restore:
+			if m.Pop == nil {
+				q.setPop(m, pop)
+				m.Visible, m.suspended = visible, true
+			}
 		}
 		q.rank(first)
 	}
@@ -122,6 +129,27 @@ func (q *Queue) Restate(n int) (changes []Change) {
 	}
 	c.Next = q.Next
 	return append(changes, c)
+}
+
+// RestateDeliveries returns the changes that follow those of Restate, and tell which messages consumers have. skew is how
+// far the wall clock is ahead of Message.Visible.
+func (q *Queue) RestateDeliveries(skew int64) (changes []Change) {
+	var acks []Change
+	var last *Message
+	for m := range q.All {
+		if m.Pop == nil {
+			continue
+		}
+		if last == nil || m.Pop != last.Pop || m.Visible != last.Visible {
+			changes = append(changes, Change{Op: Restore, From: q.Next, Time: m.Pop.Time, Millis: m.Visible + skew - m.Pop.Time,
+				Attempt: m.Pop.attempt})
+		}
+		c := &changes[len(changes)-1]
+		if c.Offsets, last = append(c.Offsets, m.Offset), m; m.Acked {
+			acks = append(acks, Change{Op: Ack, From: q.Next, Offsets: []codec.QueueOffset{m.Offset}})
+		}
+	}
+	return append(changes, acks...)
 }
 
 func (q *Queue) add(m *Message) {

@@ -38,7 +38,7 @@ func ParseChange(data []byte) (Change, error) {
 	for range r.Len() {
 		c.Added = append(c.Added, Added{c.From + codec.QueueOffset(r.Int()), Key(r.Int()), int32(r.Int()), int32(r.Int())})
 	}
-	r.Require(c.Op >= Add && c.Op <= Discount)
+	r.Require(c.Op >= Add && c.Op <= Restore)
 	return c, r.Err
 }
 
