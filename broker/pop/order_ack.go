@@ -31,6 +31,20 @@ func (s *Service) ackOrderly(r *Receipt, k queueKey, offsets []codec.QueueOffset
 	return end, errs
 }
 
+// FinishedInOrder reports whether the ordered pops of a queue need no ack for a message any more. It is false while the
+// queue has open messages from pops without order, since the offset has passed those.
+func (s *Service) FinishedInOrder(q GroupQueue, at codec.QueueOffset) (finished bool) {
+	key, t := queueKey{q.Topic, q.Group, q.QueueID}, s.table.Load()
+	if !t.withKeyed(key, func(k *keyorder.Queue) {
+		m := k.Find(at)
+		finished = s.standsAt(key, k.Floor()) && at < k.Next && (m == nil || m.Acked)
+	}) {
+		o, done := s.order.get(key), s.committed(key)
+		finished = o != nil && (at < done || slices.Contains(o.ackedFrom(done), int64(at)))
+	}
+	return finished && t.invisible(key) == 0
+}
+
 // toNote returns a copy of a queue's entry if the offset alone does not tell which messages are acknowledged. Called
 // with q.mu.
 func (t *orderTable) toNote(q *queue) *orderInfo {

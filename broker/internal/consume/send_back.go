@@ -12,6 +12,7 @@ import (
 	"skylark/broker/group"
 	"skylark/broker/internal/msgprop"
 	"skylark/broker/internal/refusal"
+	"skylark/broker/pop"
 	"skylark/broker/topic"
 	"skylark/codec"
 	"skylark/internal/innerbatch"
@@ -102,6 +103,11 @@ func (svc *Service) copyFailed(h *codec.ConsumerSendMsgBackRequestHeader, g *gro
 	dead, from := isDead(h, g, rec), originTopic(h, rec)
 	if !dead && g.Config.RetryQueueNums <= 0 || dead && from == codec.DLQTopic(g.Name) {
 		return 0, nil // the group wants no retries, or has the dead letter already
+	}
+	// Only a proxy names the queue offset. Its request is a repetition, or comes after another consumer's ack.
+	if dead && h.QueueOffset != nil && g.Config.ConsumeMessageOrderly &&
+		svc.o.Pop.FinishedInOrder(pop.GroupQueue{Topic: string(rec.Topic), Group: g.Name, QueueID: rec.QueueID}, rec.QueueOffset) {
+		return 0, nil
 	}
 	key := sendBackKey{g.Name, rec.PhyOffset, rec.QueueOffset, rec.IsInnerBatch(), dead}
 	earlier, repeated := svc.earlierCopy(key)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	v2 "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 	. "skylark/broker/internal/brokertest"
 	"skylark/codec"
 	"skylark/codec/body"
@@ -98,4 +99,34 @@ func TestRaisingTheRetryLimitMakesNoDeadLetters(t *testing.T) {
 			require.Equal(t, []string{"a2:2", "a3:1"}, got)
 		})
 	}
+}
+
+// An SDK repeats the request until it gets a response, and may send it after another consumer has finished the message.
+func TestFinishedOrderedMessageMakesNoDeadLetter(t *testing.T) {
+	for _, scope := range []string{"queue", "key"} {
+		t.Run(scope, func(t *testing.T) {
+			b := startKeyed(t, scope, "a1 b1 c1")
+			c := b.SDK(InGroupG)
+			got := c.Receive(3, nil)
+			require.NoError(t, c.Client.Ack(c.Ctx, got[2]))
+			for _, i := range []int{1, 1, 2, 0, 0, 1} {
+				require.NoError(t, c.GiveUp(got[i].SystemProperties.GetReceiptHandle()))
+			}
+			require.Equal(t, []string{"b1", "a1"}, b.DeadLetters("G"))
+		})
+	}
+}
+
+func TestMessageFromBeforeTheOrderStillMakesADeadLetter(t *testing.T) {
+	b := startKeyed(t, "key", "a1 b1")
+	order := func(on bool) {
+		b.CreateGroup("G", func(g *body.SubscriptionGroupConfig) { g.ConsumeMessageOrderly = on })
+	}
+	order(false)
+	c := b.SDK(InGroupG)
+	first := c.Receive(1, func(req *v2.ReceiveMessageRequest) { req.BatchSize = 1 })[0]
+	order(true)
+	c.Receive(1, nil)
+	require.NoError(t, c.GiveUp(first.SystemProperties.GetReceiptHandle()))
+	require.Equal(t, []string{"a1"}, b.DeadLetters("G"))
 }
