@@ -106,6 +106,18 @@ func (c *cache[V]) getRecent(ctx context.Context, key string, maxAge time.Durati
 	return value, err
 }
 
+// getTimely is get, except for a value that is a quarter overdue for its reload, as after a pause in its use. That would be
+// too old for a change that allows for the refresh time, so it is reloaded as by getRecent.
+func (c *cache[V]) getTimely(ctx context.Context, key string) (V, error) {
+	c.mu.RLock()
+	began := c.entries[key].began
+	c.mu.RUnlock()
+	if maxAge := c.refresh + c.refresh/4; time.Since(began) > maxAge {
+		return c.getRecent(ctx, key, maxAge)
+	}
+	return c.get(ctx, key)
+}
+
 // isRecent reports whether a value needs no reload yet.
 func (c *cache[V]) isRecent(key string) bool {
 	c.mu.RLock()

@@ -50,7 +50,7 @@ func (c *Cluster) current(ctx context.Context, from *cache[groupCopy], key strin
 
 // Group implements backend.Metadata.
 func (c *Cluster) Group(ctx context.Context, name string) (*body.SubscriptionGroupConfig, error) {
-	g, err := c.groups.get(ctx, name)
+	g, err := c.groups.getTimely(ctx, name)
 	g, err = c.current(ctx, c.groups, name, g, err)
 	return g.config, Refusal(err)
 }
@@ -62,7 +62,7 @@ func (c *Cluster) OrderedAt(ctx context.Context, broker, name string) (bool, err
 		return false, nil // the mirror brings the source's groups to this cluster
 	}
 	key := copyKey(c.ownName(broker), name)
-	g, err := c.groupCopies.get(ctx, key)
+	g, err := c.groupCopies.getTimely(ctx, key)
 	if g, err = c.current(ctx, c.groupCopies, key, g, err); Code(err) == codec.RespNoPermission {
 		return false, nil // the pop needs only the rights of a consumer
 	}

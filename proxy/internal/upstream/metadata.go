@@ -18,11 +18,11 @@ import (
 
 // Topic implements backend.Metadata. It creates no topics.
 func (c *Cluster) Topic(ctx context.Context, name string, _ bool) (*backend.Topic, error) {
-	r, err := c.routes.get(ctx, name)
+	r, err := c.routes.getTimely(ctx, name)
 	if err != nil {
 		return nil, Refusal(err)
 	}
-	kind, err := c.types.get(ctx, name)
+	kind, err := c.types.getTimely(ctx, name)
 	if err != nil {
 		return nil, Refusal(err)
 	}
@@ -35,7 +35,7 @@ func (c *Cluster) Topic(ctx context.Context, name string, _ bool) (*backend.Topi
 
 // MessageType returns a topic's attribute message.type, or "" if it has none.
 func (c *Cluster) MessageType(ctx context.Context, topic string) (string, error) {
-	kind, err := c.types.get(ctx, topic)
+	kind, err := c.types.getTimely(ctx, topic)
 	return kind.messageType, Refusal(err)
 }
 
