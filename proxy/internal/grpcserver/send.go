@@ -239,7 +239,8 @@ func (s *Server) store(c *call, st *sendState, broker string, queueID int32, run
 	if first.kind == v2.MessageType_TRANSACTION {
 		s.expectCheckBack(c, st.topic)
 	}
-	st.header = codec.SendMessageHeader{ProducerGroup: topic, Topic: topic, DefaultTopic: defaultTopic,
+	// With a real template as its default topic, a send by an old route would bring a deleted topic back, without its type.
+	st.header = codec.SendMessageHeader{ProducerGroup: topic, Topic: topic, DefaultTopic: topic,
 		DefaultTopicQueueNums: 4, QueueID: queueID, SysFlag: first.sysFlag, BornTimestamp: first.born, Batch: len(run) > 1}
 	if len(run) == 1 {
 		st.header.Properties.Value = first.props

@@ -1,0 +1,45 @@
+package proxy_test
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"skylark/client"
+	"skylark/codec"
+	"skylark/codec/body"
+	"skylark/internal/testkit/grpcclient"
+)
+
+// setQueues creates or changes the FIFO topic F at the broker a.
+func (s *system) setQueues(n int32, want string) {
+	var t body.TopicConfig
+	t.SetDefaults()
+	t.TopicName, t.ReadQueueNums, t.WriteQueueNums, t.Attributes = "F", n, n, map[string]string{"message.type": "FIFO"}
+	require.NoError(s, s.admin.CreateTopic(s.Context(), s.addr("a"), &t))
+	s.eventually(func() bool { return s.admin.writeQueues("F") == want })
+}
+
+// startProducerOfF returns a producer whose proxy has cached F with two queues.
+func startProducerOfF(t *testing.T) (*system, *grpcclient.Client) {
+	t.Parallel()
+	s := newSystem(t, enforcing)
+	s.setQueues(2, "a a")
+	c := s.grpcClient(s.addProxy(enforcing), grpcclient.Options{Topic: "F", Credentials: root})
+	require.NoError(t, s.sendInGroup(c, groupOnB))
+	return s, c
+}
+
+func (s *system) deleteTopic(name string) {
+	require.NoError(s, s.admin.DeleteTopic(s.Context(), s.addr("a"), name))
+	_, err := s.admin.ask(codec.ReqDeleteTopicInNamesrv, &codec.TopicRequestHeader{Topic: name}, nil)
+	require.NoError(s, err)
+}
+
+func TestSendWithAnOldRouteBringsNoDeletedTopicBack(t *testing.T) {
+	s, c := startProducerOfF(t)
+	s.deleteTopic("F")
+	require.ErrorContains(t, s.sendInGroup(c, groupOnB), "TOPIC_NOT_FOUND")
+	_, err := s.admin.TopicConfig(t.Context(), s.addr("a"), "F")
+	require.True(t, client.IsResponse(err, codec.RespTopicNotExist), err)
+}
