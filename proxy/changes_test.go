@@ -3,6 +3,7 @@ package proxy_test
 import (
 	"testing"
 
+	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 	"github.com/stretchr/testify/require"
 
 	"skylark/client"
@@ -42,4 +43,24 @@ func TestSendWithAnOldRouteBringsNoDeletedTopicBack(t *testing.T) {
 	require.ErrorContains(t, s.sendInGroup(c, groupOnB), "TOPIC_NOT_FOUND")
 	_, err := s.admin.TopicConfig(t.Context(), s.addr("a"), "F")
 	require.True(t, client.IsResponse(err, codec.RespTopicNotExist), err)
+}
+
+// The SDKs repeat a send at once, and only twice.
+func TestRepeatedSendAvoidsARemovedQueue(t *testing.T) {
+	s, c := startProducerOfF(t)
+	s.setQueues(1, "a")
+	if err := s.sendInGroup(c, groupOnB); err != nil {
+		require.NoError(t, s.sendInGroup(c, groupOnB))
+	}
+}
+
+// The SDKs keep a route for 30 s, and check their messages against its type.
+func TestTopicThatIsMadeAgainHasItsNewType(t *testing.T) {
+	s, c := startProducerOfF(t)
+	s.deleteTopic("F")
+	require.Error(t, s.sendInGroup(c, groupOnB))
+	s.addTopic("a", "F", "DELAY")
+	route, err := c.Route(t.Context())
+	require.NoError(t, err)
+	require.Equal(t, []pb.MessageType{pb.MessageType_DELAY}, route[0].AcceptMessageTypes)
 }

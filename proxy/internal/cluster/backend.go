@@ -84,7 +84,9 @@ func (b *Backend) Authenticate(ctx context.Context, c backend.Credentials, from 
 func (b *Backend) Send(ctx context.Context, c *backend.Call, broker string, h *codec.SendMessageHeader, body []byte) (
 	backend.Sent, error) {
 	sent, err := b.Messages.Send(ctx, c, broker, h, body)
-	if err != nil {
+	if code := upstream.Code(err); code == codec.RespTopicNotExist || code == codec.RespInvalidParameter {
+		b.cluster.ReloadTopic(ctx, string(h.Topic)) // the queue may be gone, and SDKs use up their attempts at once
+	} else if err != nil {
 		b.cluster.RefreshTopic(string(h.Topic))
 		err = b.cluster.ExplainAbsence(string(h.Topic), broker, err)
 	}

@@ -208,6 +208,12 @@ func (c *cache[V]) markStale(key string) {
 	}
 }
 
+func (c *cache[V]) forget(key string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.entries, key)
+}
+
 func (c *cache[V]) markAllStale() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

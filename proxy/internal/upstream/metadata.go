@@ -116,6 +116,12 @@ func (c *Cluster) RefreshTopic(name string) {
 	c.types.markStale(name)
 }
 
+// ReloadTopic is RefreshTopic after a broker has shown that the route is wrong. It waits briefly for the new one.
+func (c *Cluster) ReloadTopic(ctx context.Context, name string) {
+	c.RefreshTopic(name)
+	_, _ = c.routes.getRecent(ctx, name, 0) // the next request reports a failure
+}
+
 // route lists a topic's brokers, sorted by name.
 type route struct {
 	names           []string
@@ -130,6 +136,9 @@ func (c *Cluster) loadRoute(topic string) (r route, err error) {
 		&codec.GetRouteInfoRequestHeader{Topic: topic, AcceptStandardJSONOnly: new(true)}))
 	if err == nil {
 		err = body.Decode(resp.Body, &data)
+	}
+	if Code(err) == codec.RespTopicNotExist {
+		c.types.forget(topic) // the next topic of this name may have another type
 	}
 	if err != nil {
 		return r, missingIf(err, codec.RespTopicNotExist)
