@@ -64,3 +64,28 @@ func TestTopicThatIsMadeAgainHasItsNewType(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, []pb.MessageType{pb.MessageType_DELAY}, route[0].AcceptMessageTypes)
 }
+
+// A push consumer decides at its start whether it keeps the order.
+func TestConsumerThatStartsGetsTheCurrentSettingsOfItsGroup(t *testing.T) {
+	t.Parallel()
+	s := newSystem(t, enforcing)
+	p := s.addProxy(enforcing)
+	start := func() *pb.Settings {
+		c := s.grpcClient(p, grpcclient.Options{Topic: "T", Group: "G", Credentials: root})
+		stream, err := c.API.Telemetry(c.Context(t.Context()))
+		require.NoError(t, err)
+		require.NoError(t, stream.Send(&pb.TelemetryCommand{Command: &pb.TelemetryCommand_Settings{Settings: &pb.Settings{
+			ClientType: pb.ClientType_PUSH_CONSUMER.Enum(),
+			PubSub:     &pb.Settings_Subscription{Subscription: &pb.Subscription{Group: &pb.Resource{Name: "G"}}}}}}))
+		answer, err := stream.Recv()
+		require.NoError(t, err)
+		return answer.GetSettings()
+	}
+	require.False(t, start().GetSubscription().GetFifo())
+	g := body.NewSubscriptionGroupConfig("G")
+	g.ConsumeMessageOrderly, g.RetryMaxTimes = true, 99
+	require.NoError(t, s.admin.CreateGroup(t.Context(), s.addr("a"), g))
+	settings := start()
+	require.True(t, settings.GetSubscription().GetFifo())
+	require.EqualValues(t, 100, settings.BackoffPolicy.MaxAttempts)
+}

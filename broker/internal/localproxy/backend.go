@@ -148,6 +148,9 @@ func (b *Backend) Group(_ context.Context, name string) (*body.SubscriptionGroup
 	return &g.Config, nil
 }
 
+// ReloadGroup implements backend.Metadata. Nothing is cached here.
+func (*Backend) ReloadGroup(context.Context, string) {}
+
 // Healthy reports whether clients should come to this broker.
 func (b *Backend) Healthy() bool { return b.o.Admit.Stay(codec.ReqPopMessage) == nil }
 

@@ -37,6 +37,8 @@ type Metadata interface {
 	Shadowed(ctx context.Context, name, qualified string) (bool, error)
 	// Group returns a consumer group or SUBSCRIPTION_GROUP_NOT_EXIST. Brokers may create it on demand.
 	Group(ctx context.Context, name string) (*body.SubscriptionGroupConfig, error)
+	// ReloadGroup waits briefly until Group knows the changes that were made before the call.
+	ReloadGroup(ctx context.Context, name string)
 }
 
 // Topic is the route and the type of a topic.

@@ -155,6 +155,7 @@ func (s *Server) completeConsumer(c *call, settings *v2.Settings, refused *leftO
 	for _, d := range consumers {
 		d.ConsumeType, d.MessageModel, d.ConsumeFromWhere = consumeType, body.Clustering, body.FromLastOffset
 	}
+	s.o.Backend.ReloadGroup(c.ctx, consumers[0].GroupName) // a push consumer decides only at its start whether it keeps order
 	g, err := s.groupOrDefault(c.ctx, consumers[0].GroupName)
 	if err != nil {
 		return nil, err

@@ -55,6 +55,13 @@ func (c *Cluster) Group(ctx context.Context, name string) (*body.SubscriptionGro
 	return g.config, Refusal(err)
 }
 
+// ReloadGroup implements backend.Metadata.
+func (c *Cluster) ReloadGroup(ctx context.Context, name string) {
+	if c.groups.has(name) {
+		_, _ = c.groups.getRecent(ctx, name, 0) // Group reports a failure
+	}
+}
+
 // OrderedAt reports whether a broker's own copy of a group is ordered. Group does not know the copy of a broker that is new,
 // was away, or belongs to another cluster.
 func (c *Cluster) OrderedAt(ctx context.Context, broker, name string) (bool, error) {
