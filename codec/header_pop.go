@@ -65,6 +65,8 @@ type ChangeInvisibleTimeRequestHeader struct {
 	InvisibleTime int64       `ext:"invisibleTime,required"` // milliseconds from now
 	LiteTopic     string      `ext:"liteTopic"`
 	Suspend       *bool       `ext:"suspend"` // the next delivery is not counted as a retry
+	// Renewal marks a proxy's extension for a push consumer, which must not undo a change that the consumer has made elsewhere.
+	Renewal *bool `ext:"skylarkRenewal"`
 }
 
 // ChangeInvisibleTimeResponseHeader answers CHANGE_MESSAGE_INVISIBLETIME; the client makes a new receipt

@@ -6,6 +6,7 @@ import (
 	"math/bits"
 	"slices"
 
+	"skylark/broker/pop/internal/keyorder"
 	"skylark/broker/stats"
 	"skylark/codec"
 )
@@ -192,16 +193,22 @@ func (s *Service) putAck(e entry, offsets []codec.QueueOffset, batch bool, due i
 // the times of the new one.
 func (s *Service) ChangeInvisible(r *Receipt, topic, group string, queueID int32, at codec.QueueOffset,
 	invisible int64) (popTime, newInvisible int64, end codec.PhyOffset, err error) {
-	return s.change(r, queueKey{topic, group, queueID}, at, invisible, false)
+	return s.change(r, queueKey{topic, group, queueID}, at, invisible, keyorder.Delay)
 }
 
 // Suspend is ChangeInvisible after which the next delivery does not count as a retry.
 func (s *Service) Suspend(r *Receipt, topic, group string, queueID int32, at codec.QueueOffset,
 	invisible int64) (popTime, newInvisible int64, end codec.PhyOffset, err error) {
-	return s.change(r, queueKey{topic, group, queueID}, at, invisible, true)
+	return s.change(r, queueKey{topic, group, queueID}, at, invisible, keyorder.Suspend)
 }
 
-func (s *Service) change(r *Receipt, k queueKey, at codec.QueueOffset, invisible int64, suspend bool,
+// Renew is ChangeInvisible, but is refused after that or Suspend. They do not use up the receipt of an ordered message.
+func (s *Service) Renew(r *Receipt, topic, group string, queueID int32, at codec.QueueOffset,
+	invisible int64) (popTime, newInvisible int64, end codec.PhyOffset, err error) {
+	return s.change(r, queueKey{topic, group, queueID}, at, invisible, keyorder.Renew)
+}
+
+func (s *Service) change(r *Receipt, k queueKey, at codec.QueueOffset, invisible int64, op keyorder.Op,
 ) (popTime, newInvisible int64, end codec.PhyOffset, err error) {
 	if err := s.check(r, k.topic, k.queueID, at); err != nil {
 		return 0, 0, 0, err
@@ -211,7 +218,7 @@ func (s *Service) change(r *Receipt, k queueKey, at codec.QueueOffset, invisible
 		return 0, 0, 0, err
 	}
 	if r.Orderly() {
-		visible, end, err := s.changeOrderly(r, k, at, invisible, suspend)
+		visible, end, err := s.changeOrderly(r, k, at, invisible, op)
 		if err != nil {
 			return 0, 0, 0, err
 		}
@@ -234,7 +241,7 @@ func (s *Service) change(r *Receipt, k queueKey, at codec.QueueOffset, invisible
 	// Each receipt of a message has a time of its own, also when it is changed several times in a millisecond: records of
 	// check points and acks find each other by it.
 	ck := CheckPoint{BrokerName: s.o.BrokerName, Group: k.group, Diffs: []int32{0}, Invisible: invisible, Num: 1,
-		QueueID: k.queueID, StartOffset: at, Topic: k.topic, Unpacked: old.is(unpacked), Suspend: &suspend,
+		QueueID: k.queueID, StartOffset: at, Topic: k.topic, Unpacked: old.is(unpacked), Suspend: new(op == keyorder.Suspend),
 		PopTime: max(s.o.Clock.Millis(), r.PopTime+1)}
 	for old.d.find(at, ck.PopTime, 0) != nil {
 		ck.PopTime++

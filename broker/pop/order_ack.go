@@ -81,7 +81,7 @@ func (s *Service) commitOrderly(r *Receipt, q *queue, at codec.QueueOffset) (fre
 
 // changeOrderly has a message of an orderly pop come again at another time.
 // It returns that time, and the end of its record or 0.
-func (s *Service) changeOrderly(r *Receipt, key queueKey, at codec.QueueOffset, invisible int64, suspend bool,
+func (s *Service) changeOrderly(r *Receipt, key queueKey, at codec.QueueOffset, invisible int64, op keyorder.Op,
 ) (visible int64, end codec.PhyOffset, err error) {
 	free := invisible == 0
 	defer func() {
@@ -94,11 +94,13 @@ func (s *Service) changeOrderly(r *Receipt, key queueKey, at codec.QueueOffset, 
 	if at < s.committed(key) {
 		return 0, 0, ErrSettled
 	}
-	if t := s.table.Load(); t.withKeyed(key, func(k *keyorder.Queue) { _, err = findKeyed(k, r, at) }) {
-		c := keyorder.Change{Op: keyorder.Delay, Offsets: []codec.QueueOffset{at}, Time: s.o.Clock.Millis(), Millis: invisible}
-		if suspend {
-			c.Op = keyorder.Suspend
+	if t := s.table.Load(); t.withKeyed(key, func(k *keyorder.Queue) {
+		var m *keyorder.Message
+		if m, err = findKeyed(k, r, at); err == nil && op == keyorder.Renew && m.Delayed() {
+			err = ErrSettled
 		}
+	}) {
+		c := keyorder.Change{Op: op, Offsets: []codec.QueueOffset{at}, Time: s.o.Clock.Millis(), Millis: invisible}
 		if err == nil {
 			end, err = s.changeKeyed(t, q, &c)
 		}
@@ -110,13 +112,17 @@ func (s *Service) changeOrderly(r *Receipt, key queueKey, at codec.QueueOffset, 
 	o, i, err := t.find(r, q.queueKey, at)
 	if err != nil {
 		return 0, 0, err
+	} else if op != keyorder.Renew {
+		o.Delayed |= 1 << i
+	} else if o.Delayed&(1<<i) != 0 {
+		return 0, 0, ErrSettled
 	}
 	visible = t.now() + invisible
 	if o.NextVisible == nil {
 		o.NextVisible = map[int64]int64{}
 	}
 	o.NextVisible[int64(at)] = visible
-	if o.Suspended &^= 1 << i; suspend {
+	if o.Suspended &^= 1 << i; op == keyorder.Suspend {
 		o.Suspended |= 1 << i
 	}
 	t.changed(q.queueKey)

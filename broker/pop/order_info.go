@@ -21,6 +21,8 @@ type orderInfo struct {
 	PopTime     int64           `json:"popTime"`
 	// Suspended has the bits of the messages whose next delivery is not counted.
 	Suspended uint64 `json:"skylarkSuspended,omitempty"`
+	// Delayed has the bits of the messages whose time was changed, other than by a renewal.
+	Delayed uint64 `json:"skylarkDelayed,omitempty"`
 	// Acked lists the offsets, in order, that earlier pops acknowledged while a message before them was open.
 	Acked []int64 `json:"skylarkAcked,omitempty"`
 	// Repeats counts the earlier deliveries of each offset. Consumed counts only those that the message itself has failed.

@@ -92,7 +92,7 @@ func (s *Service) Release(resp *Response) error {
 		for h := &resp.held[0]; len(h.offsets) > 0; h.offsets = h.offsets[1:] {
 			r := Receipt{StartOffset: h.start, PopTime: resp.PopTime, Invisible: resp.req.Invisible, ReviveQID: resp.ReviveQID,
 				Flag: FlagOf(h.topic), QueueID: h.queueID, Offset: h.offsets[0]}
-			changed, _, _, err := s.change(&r, h.queueKey, r.Offset, 0, true)
+			changed, _, _, err := s.change(&r, h.queueKey, r.Offset, 0, keyorder.Suspend)
 			if err != nil && changed == 0 && !isFinal(err) {
 				return err
 			}

@@ -165,6 +165,8 @@ func (svc *Service) ChangeInvisible(h *codec.ChangeInvisibleTimeRequestHeader, r
 		change := svc.engine.ChangeInvisible
 		if h.Suspend != nil && *h.Suspend {
 			change = svc.engine.Suspend
+		} else if h.Renewal != nil && *h.Renewal {
+			change = svc.engine.Renew
 		}
 		answer.PopTime, answer.InvisibleTime, end, err = change(&receipt, topic, h.ConsumerGroup, h.QueueID,
 			h.Offset, h.InvisibleTime)

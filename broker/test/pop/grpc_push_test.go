@@ -127,3 +127,16 @@ func TestOrderedReceiptCountsUntilTheNextDelivery(t *testing.T) {
 		})
 	}
 }
+
+// The Go SDK spreads its requests over the proxies. A second client stands for the proxy that has no lease of the message.
+func TestRenewalUndoesNoChangeThatCameThroughAnotherProxy(t *testing.T) {
+	for _, scope := range []string{"queue", "key"} {
+		t.Run(scope, func(t *testing.T) {
+			b := startKeyed(t, scope, "a1", "defaultInvisibleTimeMills=3600000", "renewAheadTimeMillis=3600000",
+				"renewSchedulePeriodMillis=5")
+			c, elsewhere := b.SDK(InGroupG), b.SDK(InGroupG)
+			elsewhere.Hide(c.Receive(1, autoRenew)[0], 300*time.Millisecond)
+			require.EqualValues(t, 2, elsewhere.Receive(1, nil)[0].SystemProperties.GetDeliveryAttempt())
+		})
+	}
+}

@@ -130,7 +130,7 @@ func (s *Server) changeInvisibleDuration(c *call, req *v2.ChangeInvisibleDuratio
 		d, l, err = s.claim(c, n.topic, n.group, req.ReceiptHandle)
 	}
 	if err == nil {
-		err = s.changeInvisible(c.ctx, &c.Call, &d, invisible, req.Suspend)
+		err = s.changeInvisible(c.ctx, &c.Call, &d, change{invisible: invisible, suspend: req.Suspend})
 	}
 	if l.finish(err); err != nil { // SDKs adopt the response's handle even after an error
 		return &v2.ChangeInvisibleDurationResponse{Status: statusOf(err), ReceiptHandle: req.ReceiptHandle}, nil
@@ -141,12 +141,17 @@ func (s *Server) changeInvisibleDuration(c *call, req *v2.ChangeInvisibleDuratio
 	return &v2.ChangeInvisibleDurationResponse{Status: statusOK, ReceiptHandle: d.String()}, nil
 }
 
+// change has fields of codec.ChangeInvisibleTimeRequestHeader.
+type change struct {
+	invisible        int64
+	suspend, renewal *bool
+}
+
 // changeInvisible replaces the receipt in d.
-func (s *Server) changeInvisible(ctx context.Context, origin *backend.Call, d *delivery, invisible int64,
-	suspend *bool) error {
+func (s *Server) changeInvisible(ctx context.Context, origin *backend.Call, d *delivery, to change) error {
 	h, err := s.o.Backend.ChangeInvisible(ctx, origin, d.Broker, &codec.ChangeInvisibleTimeRequestHeader{ConsumerGroup: d.group,
-		Topic: d.storedTopic(), QueueID: d.QueueID, ExtraInfo: d.String(), Offset: d.Offset, InvisibleTime: invisible,
-		LiteTopic: d.liteTopic, Suspend: suspend})
+		Topic: d.storedTopic(), QueueID: d.QueueID, ExtraInfo: d.String(), Offset: d.Offset, InvisibleTime: to.invisible,
+		LiteTopic: d.liteTopic, Suspend: to.suspend, Renewal: to.renewal})
 	if err == nil {
 		d.StartOffset, d.PopTime, d.Invisible, d.ReviveQID = d.Offset, h.PopTime, h.InvisibleTime, h.ReviveQID
 	}

@@ -259,7 +259,8 @@ func (s *Server) renew(l *lease, by int64) (inTime bool) {
 		l.finish(nil)
 	default:
 		// Unlike Java's, the period does not grow, so messages return sooner after a crash of the proxy.
-		if err := s.changeInvisible(ctx, l.origin, &d, s.cfg.DefaultInvisibleTimeMills, nil); err != nil {
+		to := change{invisible: s.cfg.DefaultInvisibleTimeMills, renewal: new(true)}
+		if err := s.changeInvisible(ctx, l.origin, &d, to); err != nil {
 			s.o.Log.Debug("invisible time not renewed", "topic", d.topic, "group", d.group, "error", err)
 			if l.finish(err); d.visibleAt() <= by {
 				l.failures++
@@ -294,7 +295,7 @@ func (s *Server) release(origin *backend.Call, d *delivery, after int64, a attem
 	if ctx.Err() != nil || d.visibleAt() <= time.Now().UnixMilli() {
 		return
 	}
-	if err := s.changeInvisible(ctx, origin, d, after, new(a == notTried)); err != nil {
+	if err := s.changeInvisible(ctx, origin, d, change{invisible: after, suspend: new(a == notTried)}); err != nil {
 		s.o.Log.Debug("message not released", "topic", d.topic, "group", d.group, "error", err)
 	}
 }

@@ -28,6 +28,8 @@ const (
 	Discount
 	// Restore is Deliver and Discount for the messages that are held. Only a Queue that began with Restate has any of them.
 	Restore
+	// Renew is a Delay that the consumer has not asked for.
+	Renew
 )
 
 // Change is one record of the log.
@@ -93,7 +95,7 @@ func (q *Queue) Apply(c *Change, p codec.PhyOffset, visible int64) *Queue {
 		switch c.Op {
 		case Deliver:
 			if m == first && m.Pop != nil {
-				reached := m.delayed || !m.Pop.ended
+				reached := m.changed != 0 || !m.Pop.ended
 				m.Pop.ended = true
 				q.endDelivery(first, c.Attempt, reached)
 			}
@@ -102,7 +104,9 @@ func (q *Queue) Apply(c *Change, p codec.PhyOffset, visible int64) *Queue {
 		case Ack:
 			q.setAcked(m, m.Pop != nil) // a new replica may not know the delivery
 		case Delay, Suspend:
-			m.Visible, m.delayed, m.suspended = visible, true, c.Op == Suspend
+			m.Visible, m.changed, m.suspended = visible, isDelayed, c.Op == Suspend
+		case Renew:
+			m.Visible, m.changed, m.suspended = visible, isRenewed, false
 		case Discount:
 			m.suspended = true
 		case Restore:
@@ -221,7 +225,7 @@ func (q *Queue) setPop(m *Message, p *Pop) {
 		}
 	}
 	q.setAcked(m, false)
-	if m.Pop, m.suspended, m.delayed = p, false, false; p == nil {
+	if m.Pop, m.suspended, m.changed = p, false, 0; p == nil {
 		return
 	}
 	q.held--

@@ -38,7 +38,7 @@ func ParseChange(data []byte) (Change, error) {
 	for range r.Len() {
 		c.Added = append(c.Added, Added{c.From + codec.QueueOffset(r.Int()), Key(r.Int()), int32(r.Int()), int32(r.Int())})
 	}
-	r.Require(c.Op >= Add && c.Op <= Restore)
+	r.Require(c.Op >= Add && c.Op <= Renew)
 	return c, r.Err
 }
 
@@ -50,6 +50,7 @@ const (
 	isDelayed
 	hasNewPop // else it has that of the delivered message before it
 	hasEndedPop
+	isRenewed
 )
 
 func bit(on bool, value int64) int64 {
@@ -72,7 +73,7 @@ func (q *Queue) Append(b []byte, now int64) []byte {
 		isNew := m.Pop != nil && (pop == nil || *m.Pop != *pop)
 		b = varint.Append(b, int64(m.Offset-at), int64(m.Key), int64(m.Failures), int64(m.Repeats),
 			bit(m.Pop != nil, isDelivered)|bit(m.Acked, isAcked)|bit(m.suspended, isSuspended)|
-				bit(m.delayed, isDelayed)|bit(isNew, hasNewPop)|bit(isNew && m.Pop.ended, hasEndedPop))
+				int64(m.changed)|bit(isNew, hasNewPop)|bit(isNew && m.Pop.ended, hasEndedPop))
 		if at = m.Offset + 1; isNew {
 			b, pop = varint.Append(b, m.Pop.Time, int64(m.Pop.attempt)), m.Pop
 		}
@@ -108,7 +109,7 @@ func Read(r *varint.Reader, now int64) *Queue {
 		if state&isDelivered != 0 {
 			q.setPop(m, pop)
 			q.setAcked(m, state&isAcked != 0)
-			m.Visible, m.suspended, m.delayed = now+r.Int(), state&isSuspended != 0, state&isDelayed != 0
+			m.Visible, m.suspended, m.changed = now+r.Int(), state&isSuspended != 0, uint8(state&(isDelayed|isRenewed))
 			q.rank(q.unrank(m.Key))
 		}
 	}

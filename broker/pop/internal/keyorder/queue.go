@@ -60,9 +60,13 @@ type Message struct {
 	rank  int64    // in a heap, which has the first message of each key
 	index int32
 
-	Acked                      bool
-	suspended, delayed, locked bool
+	Acked             bool
+	suspended, locked bool
+	changed           uint8 // isDelayed or isRenewed, after a change of Visible
 }
+
+// Delayed reports whether the delivery has had a Delay or Suspend.
+func (m *Message) Delayed() bool { return m.changed == isDelayed }
 
 // Queue is not safe for concurrent use.
 type Queue struct {
