@@ -68,6 +68,7 @@ func (r *runner) setOffset(k groupQueue, at codec.QueueOffset) (err error) {
 		o.Offsets.Clear(k.group, k.topic, k.id)
 	} else {
 		err = o.Offsets.Commit(o.Self.StoreHost(), k.group, k.topic, k.id, at)
+		o.Offsets.TakeCommitted(k.group, k.topic) // a copy does not show that the group is still clustering
 	}
 	if err == nil && at < before {
 		r.svc.restartPops(k, at)

@@ -218,7 +218,7 @@ func (svc *Service) OweTopic(r insight.Reader, since int64) {
 // reports whether there are any. The caller saves the table.
 func (svc *Service) OweBacklog(r insight.Reader) (owed bool) {
 	offsets := svc.o.Offsets.Offsets(r.Group, r.Topic)
-	if len(offsets) == 0 {
+	if len(offsets) == 0 || svc.o.Writable(r.Topic) != nil { // a mirror does not know who has broadcast at its source
 		return false
 	}
 	physical, logical := svc.ownQueues(r.Topic)

@@ -192,3 +192,23 @@ func TestOffsetInADeletedTopicKeepsNoGroupAtTheTarget(t *testing.T) {
 		require.Nil(t, target.Groups.Get("leaving"))
 	})
 }
+
+// The group has long been broadcasting at the source, which still has its offsets from before that.
+func TestMirroredOffsetsGiveANewBroadcasterNoHistory(t *testing.T) {
+	for _, early := range []bool{false, true} {
+		TwoSites(t, "", func(t *testing.T, source, target *Site) {
+			source.SendN("T", 0, 5)
+			source.Commit("g", "T", 0, 2)
+			source.Dial().BroadcastAs(t, "old")
+			Elapse(5 * time.Minute)
+			target.Mirror(source.Creation())
+			target.RequireHealthy()
+			if early { // it reads another topic there
+				target.Dial().BroadcastAs(t, "new")
+				Elapse(time.Minute)
+			}
+			target.Mirror(insight.MirrorChange{Action: insight.PromoteMirror})
+			require.Empty(t, broadcastFromEnd(target.Instance, t, "new"), "early: %v", early)
+		})
+	}
+}
