@@ -118,7 +118,7 @@ func (svc *Service) subscriptionsOf(reg *conn.Registration) []*conn.Subscription
 func (svc *Service) clusteredTopics(reg *conn.Registration) (topics []string) {
 	for _, sub := range svc.subscriptionsOf(reg) {
 		if name := sub.Data.Topic; svc.o.Offsets.TakeCommitted(reg.Group, name) ||
-			!svc.o.Roster.HasNamed(reg.Group, name) && !svc.o.Stale.Unrecorded(name) {
+			!svc.o.Roster.HasNamed(reg.Group, name) && !svc.o.Roster.Inherited() && !svc.o.Stale.Unlisted(reg.Group, name) {
 			topics = append(topics, name)
 		}
 	}

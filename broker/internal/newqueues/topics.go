@@ -153,6 +153,9 @@ func (svc *Service) oweBroadcastersOf(addr, name string, since int64) error {
 		if name != "" && len(logical) > 0 { // the topic has older queues, so a lack of offsets shows an heir of the client id
 			for _, r := range readers {
 				svc.o.Stale.ClearIdle(stale.Reader{Group: r.Group, ClientID: r.Client, Topic: name}.BeforeTopic())
+				if r.Client != "" { // the offsets that its group has just got here are no backlog
+					svc.o.Stale.NoteUnlisted(r.Group, name)
+				}
 			}
 		}
 	}

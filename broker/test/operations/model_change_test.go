@@ -10,6 +10,7 @@ import (
 	. "skylark/broker/internal/brokertest"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/vfs"
 )
 
 var backlog = []string{"waiting", "sent during the deploy"}
@@ -101,5 +102,73 @@ func TestBroadcasterAfterARollingChangeOfModelGetsNoHistory(t *testing.T) {
 		first.beat()
 		Elapse(3 * time.Minute)
 		require.Empty(f, startPusher(f.T, f.a, "later", body.FromLastOffset).beat().read(nil))
+	})
+}
+
+// The group has offsets from its time as a clustering one, and the broker's roster does not show what came after that.
+func TestNewMemberOfAGroupThatHasLongBroadcastGetsNoHistory(t *testing.T) {
+	restart := func(f *fleet, files map[string]string) *Instance {
+		f.a.HangUpAndStop()
+		for name, content := range files {
+			require.NoError(f, vfs.WriteFileAtomic(f.a.Options.FS, "/data/"+name, []byte(content), false))
+		}
+		f.a = Start(f.T, f.a.Setup)
+		return f.a
+	}
+	for name, change := range map[string]func(*fleet) *Instance{
+		"the group is deleted without its offsets": func(f *fleet) *Instance {
+			f.a.MustCall(codec.ReqDeleteSubscriptionGroup, &codec.DeleteSubscriptionGroupRequestHeader{GroupName: "all"}, nil)
+			f.a = f.a.Kill()
+			return f.a
+		},
+		"the topic spreads to another broker": func(f *fleet) *Instance {
+			f.b.CreateTopic("T", 2, 6)
+			f.fillQueueOne(&f.b)
+			return f.b
+		},
+		"the store is just back from RocketMQ": func(f *fleet) *Instance {
+			return restart(f, map[string]string{"lock": "lock", "config/readers.json": "{}"})
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			twoBrokers(t, "", func(f *fleet) {
+				f.a.CreateTopic("T", 2, 6)
+				f.a.CreateGroup("all", nil)
+				leaveBacklog(f.a)
+				require.Equal(f, backlog, restarted{"c", body.ConsumePassively, noOffset}.read(f, f.a))
+				Elapse(3 * time.Minute)
+				require.Empty(f, restarted{"new", body.ConsumePassively, noOffset}.read(f, change(f)))
+			})
+		})
+	}
+}
+
+func TestFirstBroadcasterGetsTheBacklogOfABrokerThatWasAway(t *testing.T) {
+	twoBrokers(t, "", func(f *fleet) {
+		for _, b := range []*Instance{f.a, f.b} {
+			b.CreateTopic("T", 2, 6)
+			b.CreateGroup("all", nil)
+			leaveBacklog(b)
+		}
+		f.b.HangUpAndStop()
+		require.Equal(f, backlog, restarted{"c", body.ConsumePassively, noOffset}.read(f, f.a))
+		Elapse(3 * time.Minute)
+		f.b = Start(f.T, f.b.Setup)
+		Elapse(time.Minute)
+		require.Equal(f, backlog, restarted{"c", body.ConsumePassively, noOffset}.read(f, f.b))
+	})
+}
+
+func TestFirstBroadcasterGetsTheBacklogOfAGroupThatPopped(t *testing.T) {
+	twoBrokers(t, "", func(f *fleet) {
+		f.a.CreateTopic("T", 2, 6)
+		f.a.CreateGroup("all", nil)
+		require.Empty(f, restarted{"earlier", body.ConsumePassively, noOffset}.read(f, f.a))
+		f.a.MustSend("T", 1, "", "popped")
+		Elapse(time.Second)
+		require.Equal(f, codec.RespSuccess, f.a.PopAs("all", "T").Code)
+		f.a.MustSend("T", 1, "", "waiting")
+		Elapse(3 * time.Minute)
+		require.Equal(f, []string{"waiting"}, restarted{"c", body.ConsumePassively, noOffset}.read(f, f.a))
 	})
 }
