@@ -64,7 +64,7 @@ func (s *MessageStore) appendOne(m *codec.Message, reserve reserveRule) PutResul
 		return s.stats.failed(r)
 	}
 	if s.isNumbered(m) {
-		return s.appendNumbered(m)
+		return s.appendNumbered(m, s.sizeLimit(reserve))
 	}
 	scratch := s.scratch.get(codec.RecordBytes(m))
 	defer s.scratch.put(scratch)
@@ -72,8 +72,8 @@ func (s *MessageStore) appendOne(m *codec.Message, reserve reserveRule) PutResul
 	if *scratch = run; err != nil {
 		return s.stats.failed(encodeFailure(err))
 	}
-	if len(*scratch) > s.o.Live().MaxMessageSize+record.Overhead {
-		return s.stats.failed(illegal("record of %d bytes, at most %d", len(*scratch), s.o.Live().MaxMessageSize+record.Overhead))
+	if limit := s.sizeLimit(reserve) + record.Overhead; len(*scratch) > limit {
+		return s.stats.failed(illegal("record of %d bytes, at most %d", len(*scratch), limit))
 	}
 	at, err := s.place(*scratch, m, seal)
 	if err != nil {
@@ -256,7 +256,7 @@ func (s *MessageStore) checkMessage(m *codec.Message, reserve reserveRule) PutRe
 		return illegal("queue id %d is negative", m.QueueID)
 	case m.Body == nil:
 		return illegal("message of %s has no body", m.Topic)
-	case len(m.Body) > s.o.Live().MaxMessageSize:
+	case len(m.Body) > s.sizeLimit(reserve):
 		return illegal("body of %d bytes, maxMessageSize is %d", len(m.Body), s.o.Live().MaxMessageSize)
 	case len(m.Properties) > codec.MaxPropertiesBytes:
 		return PutResult{Status: PropertiesSizeExceeded, Err: wording.Errorf("store: properties of %d bytes, at most %d",

@@ -27,10 +27,10 @@ func (s *MessageStore) isNumbered(m *codec.Message) bool {
 }
 
 // appendNumbered is Append for such a message.
-func (s *MessageStore) appendNumbered(m *codec.Message) PutResult {
+func (s *MessageStore) appendNumbered(m *codec.Message, maxBytes int) PutResult {
 	size := codec.RecordBytes(m)
-	if size > s.o.Live().MaxMessageSize+record.Overhead || size > s.o.Live().MaxMessageSize && s.o.EnableLmq && wantsLight(m) {
-		return s.stats.failed(illegal("record of %d bytes, maxMessageSize is %d", size, s.o.Live().MaxMessageSize))
+	if size > maxBytes+record.Overhead || size > maxBytes && s.o.EnableLmq && wantsLight(m) {
+		return s.stats.failed(illegal("record of %d bytes, maxMessageSize is %d", size, maxBytes))
 	}
 	scratch := s.scratch.get(size)
 	defer s.scratch.put(scratch)
@@ -46,9 +46,9 @@ func (s *MessageStore) appendNumbered(m *codec.Message) PutResult {
 		if *scratch = run; err != nil {
 			return s.stats.failed(encodeFailure(err))
 		}
-		limit := s.o.Live().MaxMessageSize + record.Overhead
+		limit := maxBytes + record.Overhead
 		if len(x.Light) > 0 {
-			limit = s.o.Live().MaxMessageSize // as Java
+			limit = maxBytes // as Java
 		}
 		if len(*scratch) > limit {
 			return s.stats.failed(illegal("record of %d bytes, at most %d", len(*scratch), limit))
