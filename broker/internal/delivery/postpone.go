@@ -12,11 +12,12 @@ import (
 // postponement is how long a message for a blocked queue waits before the next attempt.
 const postponement = 30 * time.Second
 
-// forwardOrPostpone is forwardOrEscape that moves a message for a blocked queue to a delay level. The engines deliver in
-// order, so it would otherwise hold up the messages of all other queues.
+// forwardOrPostpone is forwardOrEscape that moves a message for a blocked queue to a delay level, and likewise one that
+// would exceed the limit of light queues. The engines deliver in order, so it would otherwise hold up all other messages.
 func (svc *Service) forwardOrPostpone(m *codec.Message, topic string, source codec.PhyOffset) (store.PutResult, bool) {
 	put, alive := svc.forwardOrEscape(m, topic, source)
-	if !errors.Is(put.Err, store.ErrQueueBlocked) || !svc.o.Store.CanLead() { // the reserve of a full disk is for consumers
+	blocked := errors.Is(put.Err, store.ErrQueueBlocked) || put.Status == store.LmqConsumeQueueNumExceeded
+	if !blocked || !svc.o.Store.CanLead() { // the reserve of a full disk is for consumers
 		return put, alive
 	}
 	levels, level := svc.Engines().Schedule.Levels(), 1

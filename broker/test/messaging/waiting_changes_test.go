@@ -40,6 +40,27 @@ func TestWaitingMessagesOutliveALowerSizeLimit(t *testing.T) {
 	}
 }
 
+func TestLimitOfLightQueuesHoldsUpNoOtherDelivery(t *testing.T) {
+	for name, delay := range map[string]string{"level": "DELAY\x011", "timer": "TIMER_DELAY_SEC\x012"} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				b, _ := StartWaiting(t, lmqConf+"maxLmqConsumeQueueNum=1\n")
+				const light = codec.PropInnerMultiDispatch + "\x01%LMQ%"
+				b.MustSend("T", 1, delay+"\x02"+light+"late", "blocked")
+				b.MustSend("T", 0, light+"first", "first")
+				b.MustSend("T", 0, delay, "free")
+				Elapse(5 * time.Second)
+				require.Equal(t, []string{"first", "free"}, Texts(b.All("T", 0)))
+				Elapse(time.Minute)
+				b = b.Restart()
+				Permitted(t, b.UpdateConfig("maxLmqConsumeQueueNum=2"))
+				Elapse(time.Minute)
+				require.Equal(t, []string{"blocked"}, Texts(b.All("%LMQ%late", 0)))
+			})
+		})
+	}
+}
+
 func TestDelayedMessageOfTheLargestSizeReachesItsLightQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, _ := StartWaiting(t, lmqConf+"maxMessageSize=1000\n")
