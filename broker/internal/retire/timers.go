@@ -98,6 +98,10 @@ func (r *round) passSet(set *timerSet) error {
 		return errInterrupted
 	}
 	topic := set.Topic
+	void := r.o.Delivery.VoidBefore(topic) // the topic may have been deleted since the scan
+	if set.records = slices.DeleteFunc(set.records, func(t timerRecord) bool { return t.at < void }); len(set.records) == 0 {
+		return nil
+	}
 	if waiting.Movable(topic) && set.ID != "" && !r.tooSoon(set.Slot) {
 		err := r.sendSet(set)
 		if err == nil {
