@@ -2,6 +2,7 @@ package manage
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"skylark/broker/internal/refusal"
@@ -58,7 +59,18 @@ func (svc *Service) QueryMessages(h *codec.QueryMessageRequestHeader, uniqueKey 
 		svc.o.Log.Warn("a query by key may lack older messages", "topic", h.Topic, "error", err)
 		err = nil
 	}
-	return records, indexedMillis, indexedOffset, err
+	return slices.DeleteFunc(records, svc.waitedForDeletedTopic), indexedMillis, indexedOffset, err
+}
+
+// waitedForDeletedTopic reports whether a record is a delayed, timer or half message whose topic was deleted since.
+func (svc *Service) waitedForDeletedTopic(raw []byte) bool {
+	rec, err := codec.ParseRecord(raw, false)
+	switch string(rec.Topic) {
+	case codec.ScheduleTopic, codec.TimerTopic, codec.HalfTopic, codec.TransCheckMaxTimeTopic:
+		topic, _ := rec.Property(codec.PropRealTopic)
+		return err == nil && rec.PhyOffset < svc.o.Store.DeletedBefore(string(topic))
+	}
+	return false
 }
 
 // Message returns the record at a log offset, unless it is a state record, or hidden and hiddenToo is not set.

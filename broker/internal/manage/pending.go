@@ -8,6 +8,7 @@ import (
 	"skylark/broker/internal/refusal"
 	"skylark/codec"
 	"skylark/internal/shared/insight"
+	"skylark/store/timer"
 )
 
 // maxPendingScan bounds the records that one source reads in search of a topic's pending messages.
@@ -42,6 +43,11 @@ func (svc *Service) offsetID(at codec.PhyOffset) string {
 	return string(codec.AppendOffsetMsgID(nil, svc.o.Self.StoreHost(), at))
 }
 
+// discarded reports whether the message that waits at an offset of the log will never reach its topic.
+func (svc *Service) discarded(topic string, at codec.PhyOffset) bool {
+	return at < svc.o.Delivery.VoidBefore(topic)
+}
+
 func (svc *Service) timers(want int) (list []insight.Pending, err error) {
 	wheel := svc.o.Delivery.Engines().Timer
 	if wheel == nil {
@@ -49,6 +55,7 @@ func (svc *Service) timers(want int) (list []insight.Pending, err error) {
 	}
 	// POP keeps its own records in the wheel, and they come first.
 	waiting, err := wheel.List("", time.UnixMilli(0), maxPendingScan)
+	waiting = slices.DeleteFunc(waiting, func(w timer.Waiting) bool { return svc.discarded(w.Topic, w.PhyOffset) })
 	recalled := map[[2]string]bool{}
 	for _, w := range waiting {
 		if w.Recall {
@@ -71,10 +78,15 @@ func (svc *Service) delayed(perLevel int) (list []insight.Pending) {
 	for level := 1; level <= levels.Max(); level++ {
 		id := int32(level - 1)
 		from := max(codec.QueueOffset(delivered[level]), svc.o.Store.MinOffset(codec.ScheduleTopic, id))
-		for _, e := range svc.o.Store.QueueEntries(codec.ScheduleTopic, id, from, min(perLevel, insight.MaxPending)) {
+		enough := len(list) + min(perLevel, insight.MaxPending)
+		for _, e := range svc.o.Store.QueueEntries(codec.ScheduleTopic, id, from, insight.MaxPending) {
+			if len(list) == enough {
+				break
+			}
 			if rec, ok := svc.QueuedRecord(e.PhyOffset); ok {
 				topic, _ := rec.Property(codec.PropRealTopic)
-				if svc.o.Passed != nil && svc.o.Passed(level, string(topic), e.PhyOffset) {
+				if svc.discarded(string(topic), e.PhyOffset) ||
+					svc.o.Passed != nil && svc.o.Passed(level, string(topic), e.PhyOffset) {
 					continue
 				}
 				key, _ := rec.Property(codec.PropUniqKey)
@@ -90,11 +102,13 @@ func (svc *Service) delayed(perLevel int) (list []insight.Pending) {
 func (svc *Service) transactions(limit int) (list []insight.Pending) {
 	engine, now := svc.o.Delivery.Engines().Transactions, svc.o.Clock.Millis()
 	for _, t := range engine.OpenTransactions(limit) {
-		list = append(list, insight.Pending{Topic: t.Topic, ID: t.UniqKey, OffsetID: svc.offsetID(t.PhyOffset),
-			Time: now - t.AgeMillis, Group: t.Group, Checks: t.Checks, Reason: t.Reason.String()})
+		if !svc.discarded(t.Topic, t.PhyOffset) {
+			list = append(list, insight.Pending{Topic: t.Topic, ID: t.UniqKey, OffsetID: svc.offsetID(t.PhyOffset),
+				Time: now - t.AgeMillis, Group: t.Group, Checks: t.Checks, Reason: t.Reason.String()})
+		}
 	}
 	for _, t := range engine.GivenUp() {
-		if !t.Resumed {
+		if !t.Resumed && !svc.discarded(t.Topic, t.PhyOffset) {
 			list = append(list, insight.Pending{Topic: t.Topic, ID: t.UniqKey, OffsetID: t.MsgID(), GivenUp: true,
 				Time: t.SinceMillis - t.AgeMillis, Group: t.Group, Checks: t.Checks, Reason: t.Reason.String()})
 		}

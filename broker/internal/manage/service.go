@@ -63,6 +63,7 @@ type Options struct {
 	Delivery     interface {
 		Engines() *delivery.Engines
 		BeginDeletion(topic string) (end func())
+		VoidBefore(topic string) store.PhyOffset
 		RuntimeInfo(into map[string]string)
 	}
 	NewQueues  *newqueues.Service

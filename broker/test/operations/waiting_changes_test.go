@@ -9,6 +9,7 @@ import (
 
 	. "skylark/broker/internal/brokertest"
 	"skylark/codec"
+	"skylark/internal/ops"
 )
 
 func TestRetirePassesNothingToARecreatedTopic(t *testing.T) {
@@ -28,4 +29,36 @@ func TestRetirePassesNothingToARecreatedTopic(t *testing.T) {
 			require.Empty(f, Texts(f.b.All("T", 0)))
 		})
 	}
+}
+
+func TestMessagesOfADeletedTopicAreNotListedAsWaiting(t *testing.T) {
+	twoBrokers(t, "", func(f *fleet) {
+		send := func(age string) {
+			f.a.MustSend("T", 0, TimedProps(age+"Timer", time.Hour), "x")
+			f.a.MustSend("T", 0, "DELAY\x0117\x02"+Uniq(age+"Level"), "x")
+			f.a.MustSend("T", 0, HalfProps("p")+Uniq(age+"Half"), "x")
+			Elapse(time.Second)
+		}
+		send("old")
+		f.a.RecreateTopic("T")
+		send("new")
+		timers, err := ops.NewSession(f.target).ListTimers(f.Context(), &ops.PendingArgs{Limit: 10})
+		require.NoError(f, err)
+		var ids []string
+		for _, item := range timers.Items {
+			ids = append(ids, item.ID)
+		}
+		open, err := ops.NewSession(f.target).ListTransactions(f.Context(), &ops.PendingArgs{Limit: 10})
+		require.NoError(f, err)
+		for _, item := range open.Items {
+			ids = append(ids, item.ID)
+		}
+		require.ElementsMatch(f, []string{"newTimer", "newLevel", "newHalf"}, ids)
+		for _, kind := range []string{"Timer", "Level", "Half"} {
+			_, err = ops.NewSession(f.target).TrackMessage(f.Context(), &ops.TrackArgs{IDArgs: ops.IDArgs{ID: "new" + kind}})
+			require.NoError(f, err)
+			_, err = ops.NewSession(f.target).TrackMessage(f.Context(), &ops.TrackArgs{IDArgs: ops.IDArgs{ID: "old" + kind}})
+			require.ErrorContains(f, err, "no message has the id")
+		}
+	})
 }
