@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"skylark/codec"
+	"skylark/internal/shared/insight"
 	"skylark/internal/shared/msgtrace"
 )
 
@@ -68,6 +69,8 @@ func (h *history) sendEvents(m *Message, due func(*Message) time.Time) []Event {
 		switch {
 		case i > 0 && c.Topic == codec.TimerTopic && c.Properties[codec.PropTimerRollTimes] != "":
 			continue // the timer has only moved a message, or its recall
+		case c.Properties[codec.PropTimerDelUniqKey] != "" && c.Properties[codec.PropProducerGroup] == insight.PassingMark:
+			continue // a retiring broker has cancelled its copy, and another broker has the message
 		case c.Properties[codec.PropTimerDelUniqKey] != "":
 			events, waiting = append(events, storeEvent(c, "recalled")), nil
 		case c.Topic == codec.TransCheckMaxTimeTopic:

@@ -2,6 +2,7 @@ package operations_test
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -60,5 +61,25 @@ func TestMessagesOfADeletedTopicAreNotListedAsWaiting(t *testing.T) {
 			_, err = ops.NewSession(f.target).TrackMessage(f.Context(), &ops.TrackArgs{IDArgs: ops.IDArgs{ID: "old" + kind}})
 			require.ErrorContains(f, err, "no message has the id")
 		}
+	})
+}
+
+func TestStoryOfAMovedTimerTellsOfNoRecall(t *testing.T) {
+	twoBrokers(t, "", func(f *fleet) {
+		f.joinOver(func() bool { return true })
+		handle := RecallOf(t, f.a.MustSend("T", 0, TimedProps("id", time.Hour), "x"))
+		story := func() (events []string) {
+			Elapse(time.Second)
+			track, err := ops.NewSession(f.target).TrackMessage(f.Context(), &ops.TrackArgs{IDArgs: ops.IDArgs{ID: "id"}})
+			require.NoError(f, err)
+			for _, e := range track.Story {
+				events = append(events, e.Event)
+			}
+			return events
+		}
+		f.must("broker retire", "name=broker-a grace=0s")
+		require.Equal(f, []string{"sent", "sent again", "due"}, story())
+		Permitted(f, f.a.RecallFromT(handle))
+		require.Equal(f, []string{"sent", "sent again", "recalled"}, slices.Compact(story()))
 	})
 }
