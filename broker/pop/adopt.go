@@ -96,14 +96,22 @@ func (s *Service) dropRedundant(t *table) {
 			return
 		}
 		_, err := s.putNote(&note{kind: noteReset, queueKey: d.queueKey}) // nobody may adopt them any more
-		for i := 0; i < len(list) && err == nil; i++ {
-			e := list[i]
-			if _, err = s.putAck(entry{d, e}, e.offsets(^e.acked), false, e.popTime+e.invisible); err == nil {
-				d.settle(e, e.all())
-			}
+		if err == nil {
+			err = s.cancel(d, list)
 		}
 		if err != nil {
 			s.o.Log.Warn("the previous run's last pops may come twice", "topic", d.topic, "group", d.group, "error", err)
 		}
 	})
+}
+
+// cancel acknowledges all open messages of some check points, up to the first error. Called with d's lock.
+func (s *Service) cancel(d *deliveries, list []*open) error {
+	for _, e := range list {
+		if _, err := s.putAck(entry{d, e}, e.offsets(^e.acked), false, e.popTime+e.invisible); err != nil {
+			return err
+		}
+		d.settle(e, e.all())
+	}
+	return nil
 }

@@ -2,6 +2,7 @@ package pop
 
 import (
 	"math"
+	"slices"
 
 	"skylark/codec"
 	"skylark/internal/varint"
@@ -101,7 +102,12 @@ func (s *Service) noteMove(q *queue, kind noteKind, lastPop ...int64) {
 	}
 	d := s.table.Load().lock(brokerQueue{queueKey: q.queueKey}, true)
 	defer d.Unlock()
-	if _, err := s.putNote(&note{kind: kind, queueKey: q.queueKey, detail: varint.Append(nil, lastPop...)}); err != nil {
+	_, err := s.putNote(&note{kind: kind, queueKey: q.queueKey, detail: varint.Append(nil, lastPop...)})
+	if err == nil && kind == noteDeleted { // the timer may carry a group's check points into log files that outlive the note
+		s.dropDeleted(d)
+		err = s.cancel(d, slices.Clone(d.byTime))
+	}
+	if err != nil {
 		s.noteUnrecordedMove()
 		s.o.Log.Warn("a crash may undo a reset or deletion", "topic", q.topic, "group", q.group, "error", err)
 	}
