@@ -258,11 +258,11 @@ func (s *Service) restateKeyed(t *table, q *queue) {
 }
 
 // adoptKeyed moves offsets up to their floors, since offsets are recorded later than acks. Even the first one may be
-// missing, which does no harm if the order knows the queue from its start.
+// missing, which does no harm if the order is known from its own start or from that of the queue.
 func (s *Service) adoptKeyed(t *table) {
 	t.eachKeyed(func(d *deliveries) {
 		at := s.committed(d.queueKey)
-		known := at >= d.keyed.Base || at < 0 && d.keyed.Base <= s.o.Store.MinOffset(d.topic, d.queueID)
+		known := at >= d.keyed.Base || at < 0 && (d.keyed.Whole || d.keyed.Base <= s.o.Store.MinOffset(d.topic, d.queueID))
 		if known && at < d.keyed.Floor() && s.standsAt(d.queueKey, at) {
 			s.setOffset(d.queueKey, d.keyed.Floor())
 		}

@@ -89,3 +89,15 @@ func TestSlaveWithoutTheGroupsFirstOffsetKeepsTheOrderByKey(t *testing.T) {
 		require.EqualValues(t, 1, r.take(2, true)[0].Offset)
 	})
 }
+
+func TestSlaveWithoutAFirstOffsetInTheMiddleOfAQueueKeepsTheOrderByKey(t *testing.T) {
+	runRig(t, 3, func(t *testing.T, r *rig) {
+		r.startKeyed("ab")
+		r.setOffset(queueKey{"T", "g", 0}, 3)
+		require.NoError(t, r.finish(r.take(2, true)[0]))
+		r.actAsMaster()
+		require.Empty(t, r.take(9, true))
+		after(time.Minute)
+		require.EqualValues(t, 4, r.take(9, true)[0].Offset)
+	})
+}

@@ -63,6 +63,7 @@ func (q *Queue) Apply(c *Change, p codec.PhyOffset, visible int64) *Queue {
 	}
 	if q == nil || q.Last != c.Previous || c.From < q.Base || c.From > q.Next {
 		q = New(c.From)
+		q.Whole = c.Previous == 0
 	}
 	if q.Last = p; q.Floor() >= c.From {
 		q.mark, q.markAt = p, c.From

@@ -72,6 +72,8 @@ func (m *Message) Delayed() bool { return m.changed == isDelayed }
 type Queue struct {
 	// Base is the offset from which on the Queue has seen all changes.
 	Base, Next codec.QueueOffset
+	// Whole means that the Queue began with the first change, so the group stood at Base then. It is not saved.
+	Whole bool
 	// Last is where the log has the last change.
 	Last codec.PhyOffset
 	// Origin is a change from which on a new replica learns all unfinished messages. mark replaces it once Floor reaches
