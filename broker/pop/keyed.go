@@ -190,7 +190,11 @@ func (s *Service) tendKeyed(t *table) {
 		q := s.lockQueue(k)
 		if keyed, _ := s.checkKeyed(t, q, false); keyed { // after an error, the next turn tries again
 			s.trimKeyed(t, q)
-			s.restateKeyed(t, q)
+			t.with(k, func(d *deliveries) {
+				if t.serving.Load() {
+					s.restateKeyed(d)
+				}
+			})
 		}
 		q.mu.Unlock()
 	}
@@ -234,27 +238,26 @@ func (s *Service) removeKeyed(t *table, q *queue, offsets []codec.QueueOffset) (
 // outlivesLog reports whether a master's log no longer tells a new replica which messages are unfinished.
 func (s *Service) outlivesLog(k *keyorder.Queue) bool {
 	first, _ := s.logBounds()
-	return k.Len() > 0 && k.Origin < first && s.leads()
+	return k.Len() > 0 && k.Origin < first && !s.acting.Load()
 }
 
 // restateKeyed records the unfinished messages again, since an archive keeps them longer than their notes. After an error,
-// the next turn starts over. Called with q.mu.
-func (s *Service) restateKeyed(t *table, q *queue) {
-	t.withKeyed(q.queueKey, func(k *keyorder.Queue) {
-		if !t.serving.Load() || !s.outlivesLog(k) {
+// the next turn starts over. Called with d's lock, and with q.mu unless the table does not serve yet.
+func (s *Service) restateKeyed(d *deliveries) {
+	k := d.keyed
+	if k == nil || !s.outlivesLog(k) {
+		return
+	}
+	origin := k.Origin
+	for _, c := range append(k.Restate(keyedPerRecord), k.RestateDeliveries(s.skew())...) {
+		c.Previous = k.Last
+		put, err := s.putNote(&note{kind: noteKeyed, queueKey: d.queueKey, detail: c.Append(nil)})
+		if err != nil {
+			k.Origin = origin
 			return
 		}
-		origin := k.Origin
-		for _, c := range append(k.Restate(keyedPerRecord), k.RestateDeliveries(s.skew())...) {
-			c.Previous = k.Last
-			put, err := s.putNote(&note{kind: noteKeyed, queueKey: q.queueKey, detail: c.Append(nil)})
-			if err != nil {
-				k.Origin = origin
-				return
-			}
-			k.Apply(&c, put.PhyOffset, 0)
-		}
-	})
+		k.Apply(&c, put.PhyOffset, 0)
+	}
 }
 
 // adoptKeyed moves offsets up to their floors, since offsets are recorded later than acks. Even the first one may be

@@ -3,6 +3,7 @@ package pop
 import (
 	"fmt"
 	"math"
+	"strings"
 	"testing"
 	"time"
 
@@ -99,5 +100,33 @@ func TestSlaveWithoutAFirstOffsetInTheMiddleOfAQueueKeepsTheOrderByKey(t *testin
 		require.Empty(t, r.take(9, true))
 		after(time.Minute)
 		require.EqualValues(t, 4, r.take(9, true)[0].Offset)
+	})
+}
+
+func TestNewMasterRestatesAnOrderByKeyBeforeItServes(t *testing.T) {
+	runRig(t, 0, func(t *testing.T, r *rig) {
+		r.startKeyed("ab")
+		open := r.take(2, true)
+		require.NoError(t, r.o.Offsets.Save())
+		r.kill()
+		r.slave.Store(true)
+		r.StandBy()
+		for range 300 {
+			r.put(storetest.Message("other", 0, strings.Repeat("x", 1000), "", ""), nil)
+		}
+		require.NoError(t, r.CatchUp())
+		require.NoError(t, r.log.Flush())
+		require.NoError(t, r.disk.Chtimes("/s/commitlog/00000000000000000000", time.Unix(1, 0)))
+		r.log.DeleteExpiredFiles()
+		after(time.Second)
+		require.Positive(t, r.log.MinPhyOffset())
+		r.slave.Store(false)
+		r.Start(true)
+		require.NoError(t, r.finish(open[1]))
+		r.kill()
+		_ = r.o.FS.Remove(r.tablePath()) // a new replica has none
+		r.Start(true)
+		require.ErrorIs(t, r.finish(open[1]), ErrSettled)
+		require.NoError(t, r.finish(open[0]))
 	})
 }

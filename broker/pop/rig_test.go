@@ -24,6 +24,7 @@ type rig struct {
 	*Service
 	t     *testing.T
 	log   *store.MessageStore
+	disk  *vfs.MemFS // of the log
 	slave atomic.Bool
 }
 
@@ -36,7 +37,7 @@ func runRig(t *testing.T, messages int, f func(*testing.T, *rig)) {
 		log, err := store.Open(o)
 		require.NoError(t, err)
 		require.NoError(t, log.Start())
-		r := &rig{t: t, log: log}
+		r := &rig{t: t, log: log, disk: o.FS.(*vfs.MemFS)}
 		r.Service = emptyService(t, r.slave.Load)
 		defer func() { r.Close(); require.NoError(t, log.Close()) }()
 		r.o.Store, r.o.Crashed = log, true

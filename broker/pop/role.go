@@ -178,6 +178,7 @@ func (s *Service) takeOver(t *table) {
 	if s.offsetsLag { // else another broker or an operator may have set the offsets back
 		s.adoptKeyed(t)
 	}
+	t.eachKeyed(s.restateKeyed) // so a replica that confirms a change of an order has all of it
 	s.resumeFrom = -1
 	s.order.each(s.order.resume)
 	t.serving.Store(true)
