@@ -23,6 +23,7 @@ type switchConnection struct {
 
 func newSwitchConnection(s *AutoSwitchHAService, conn net.Conn) *switchConnection {
 	c := &switchConnection{s: s, link: NewSwitchLink(s.o.Epochs, clock.Steady(s.o.Clock))}
+	c.link.chooses = s.o.Needed != nil
 	c.setUp(conn, loopsOf(s.listener), s.o.Log, s.o.Clock, s.o.Live, c)
 	c.labels = &s.labels
 	return c
@@ -61,6 +62,14 @@ func (c *switchConnection) received(b []byte) error {
 	before, begun := c.link.Ack(), c.link.Started()
 	err := c.link.Received(b, clock.Steady(c.s.o.Clock),
 		LogEnds{Min: log.MinPhyOffset(), Max: log.MaxPhyOffset(), FileBytes: log.LogFileBytes()})
+	if from := c.link.wanted; from > 0 && err == nil { // no event loop reads before the link has started
+		c.mu.Unlock()
+		if c.s.o.Needed(from) {
+			from = log.MinPhyOffset()
+		}
+		c.mu.Lock()
+		c.link.begin(from, 0)
+	}
 	refusal, refused := c.link.Refusal()
 	id, learner, shook := c.link.Slave()
 	introduce := shook && !c.introduced

@@ -21,6 +21,10 @@ type SwitchLink struct {
 	told  bool // and was told the epochs
 	slave slaveHandshake
 
+	// With chooses, a slave that wants only the last file is not started until its owner calls begin. wanted is then that file.
+	chooses bool
+	wanted  store.PhyOffset
+
 	started  bool            // the first report came
 	next     store.PhyOffset // of the next frame
 	ack      store.PhyOffset // up to where the slave has the log, -1 before the first report
@@ -132,14 +136,21 @@ func (l *SwitchLink) report(offset store.PhyOffset, log LogEnds) error {
 		l.notified = log.Min
 		return fmt.Errorf("ha: the slave asks for %d, the log begins at %d: it has to be copied anew", offset, log.Min)
 	}
-	l.started, l.next, l.ack = true, offset, offset
-	if offset == 0 {
-		l.next = log.Min
-		if l.slave.lastFile {
-			l.next = max(log.Max-log.Max%store.PhyOffset(log.FileBytes), log.Min)
-		}
+	switch last := log.Max - log.Max%store.PhyOffset(log.FileBytes); {
+	case offset > 0:
+		l.begin(offset, offset)
+	case !l.slave.lastFile || last <= log.Min:
+		l.begin(log.Min, 0)
+	case l.chooses:
+		l.wanted = last
+	default:
+		l.begin(last, 0)
 	}
 	return nil
+}
+
+func (l *SwitchLink) begin(from, ack store.PhyOffset) {
+	l.started, l.next, l.ack, l.wanted = true, from, ack, 0
 }
 
 // Refusal is a heartbeat that tells a slave why it is refused: with the end of the log to one that is ahead of it, with the

@@ -67,6 +67,9 @@ type SwitchOptions struct {
 	// epoch of the set that SyncStateSet tells. The answer goes to SetSyncStateSet, or to AlterRefused. Without one nothing
 	// is known, and the service asks again. It must not block.
 	AlterSyncStateSet func(set []int64)
+	// Needed reports whether a slave must have the log before an offset to take over, although it has asked for the last
+	// file only. It may wait, and may be nil.
+	Needed func(before store.PhyOffset) bool
 
 	// AwaitFlush waits until the log is on the disk up to end, and FlushedWhere is how far it is. Both are
 	// set with SYNC_FLUSH only. In quorum mode a replica then counts as a copy only what it has flushed.

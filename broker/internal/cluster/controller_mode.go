@@ -66,7 +66,7 @@ func (node *Node) initControlled() error {
 	}
 	node.o.Store.Follow()
 	o := ha.SwitchOptions{Log: node.o.Store, Clock: node.o.Clock, Slog: log, Live: node.haLive,
-		Crashed: node.o.Crashed, Buffered: node.o.Config.Store().TransientStorePoolEnable,
+		Crashed: node.o.Crashed, Buffered: node.o.Config.Store().TransientStorePoolEnable, Needed: node.o.Services.NeedsLog,
 		Epochs: epochs, Dial: node.dialMaster, MasterRange: node.masterRange, AlterSyncStateSet: func(set []int64) {
 			if m := node.manager.Load(); m != nil {
 				m.WantSet(set)

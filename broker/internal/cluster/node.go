@@ -134,6 +134,8 @@ type Services struct {
 	Elected func()
 	// RestartConsumers is called when this broker has been elected. It does not wait.
 	RestartConsumers func(route func(topic string) (*body.TopicRouteData, error))
+	// NeedsLog reports whether messages may still wait in the log before an offset. It may wait.
+	NeedsLog func(before store.PhyOffset) bool
 	// WakePolls has the parked pulls and notifications answered. It does not wait.
 	WakePolls func()
 	// InheritDeletions returns what completes the topic deletions that an earlier master began.

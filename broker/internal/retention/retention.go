@@ -100,6 +100,12 @@ func (svc *Service) WaitingBefore(end codec.PhyOffset, all bool) (int, error) {
 	return c.n, err
 }
 
+// Needs reports whether any message may need the log before end.
+func (svc *Service) Needs(end codec.PhyOffset) bool {
+	n, err := svc.WaitingBefore(end, false)
+	return n > 0 || err != nil
+}
+
 func (c *waitingCount) more() bool { return c.all || c.n == 0 && !c.popRecords }
 
 // unlessStarting runs f unless the services are being started, which rewrites their state.

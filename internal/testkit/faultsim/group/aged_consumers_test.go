@@ -75,3 +75,35 @@ func TestNewReplicaReturnsNoDeliveryOfADeletedGroup(t *testing.T) {
 		require.Empty(r.t, r.acknowledgeFor(r.replaceDisks(master), p, p.invisible))
 	})
 }
+
+// The tier has the older messages, but not the records of what still waits.
+func TestReplicaThatWantsOnlyTheLastFileGetsWhatStillWaits(t *testing.T) {
+	t.Parallel()
+	for name, leave := range map[string]func(r *rig, master *machine) []string{
+		"open pops": func(r *rig, master *machine) []string {
+			sent := r.fill(master, plain, 3)
+			r.must(master, slowPops.pop(3))
+			return sent
+		},
+		"a timer": func(r *rig, master *machine) []string {
+			m := r.newMessage(timed, topic, 0)
+			m.due = time.Now().Add(time.Minute)
+			r.must(master, m.request())
+			return []string{m.body}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			singleRun(t, majority+syncFlush+tiered+"syncFromLastFile=true\n", func(r *rig, master *machine) {
+				r.must(master, putGroup(slowPops.group, 16))
+				want := leave(r, master)
+				r.rollLog(master)
+				for _, m := range r.others(master) {
+					m.wipe()
+					m.start()
+					r.awaitSync()
+				}
+				require.ElementsMatch(r.t, want, r.acknowledgeFor(r.failOver(master), slowPops, 100*time.Second))
+			})
+		})
+	}
+}
