@@ -108,7 +108,7 @@ func (svc *Service) transactions(limit int) (list []insight.Pending) {
 		}
 	}
 	for _, t := range engine.GivenUp() {
-		if !t.Resumed && !svc.discarded(t.Topic, t.PhyOffset) {
+		if !t.Resumed && t.PhyOffset >= svc.o.Store.DeletedBefore(t.Topic) { // no other cluster takes these over
 			list = append(list, insight.Pending{Topic: t.Topic, ID: t.UniqKey, OffsetID: t.MsgID(), GivenUp: true,
 				Time: t.SinceMillis - t.AgeMillis, Group: t.Group, Checks: t.Checks, Reason: t.Reason.String()})
 		}

@@ -1,6 +1,7 @@
 package mirror_test
 
 import (
+	"encoding/json"
 	"fmt"
 	"strings"
 	"testing"
@@ -246,6 +247,32 @@ func TestOldSiteKeepsAWaitingMessageThatWasNeverCopied(t *testing.T) {
 		old.Mirror(insight.MirrorChange{Action: insight.PromoteMirror})
 		Elapse(6 * time.Minute)
 		require.ElementsMatch(t, []string{"delay a", "timer a", "delay b", "timer b"}, Texts(old.All("T", 1)))
+	})
+}
+
+// The standby takes over only open transactions.
+func TestOldSiteStillListsATransactionThatItHasGivenUp(t *testing.T) {
+	TwoSites(t, QuickTransactions, func(t *testing.T, old, standby *Site) {
+		old.Produce("c", "pg")
+		old.SendHalf("T", "pg", "given up")
+		Elapse(20 * time.Second)
+		old.MustSend("T", 1, TimedProps("timer", time.Hour), "taken over")
+		standby.Mirror(old.Creation())
+		standby.Mirror(insight.MirrorChange{Action: insight.ForceMirror})
+		standby.Tell(insight.DeleteMirror)
+		old.Mirror(standby.Creation())
+		old.Mirror(insight.MirrorChange{Action: insight.PromoteMirror})
+		pending := func(s *Site, kind string) (list []insight.Pending) {
+			answer := s.MustCall(codec.ReqListPending, &insight.PendingHeader{Kind: kind, Limit: 9}, nil)
+			require.NoError(t, json.Unmarshal(answer.Body, &list))
+			return list
+		}
+		require.Empty(t, pending(standby, insight.Transactions))
+		list := pending(old, insight.Transactions)
+		require.Len(t, list, 1)
+		old.MustCall(codec.ReqResumeCheckHalfMessage,
+			&codec.ResumeCheckHalfMessageRequestHeader{Topic: codec.TransCheckMaxTimeTopic, MsgID: list[0].OffsetID}, nil)
+		require.False(t, pending(old, insight.Transactions)[0].GivenUp)
 	})
 }
 
