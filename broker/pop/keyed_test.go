@@ -130,3 +130,38 @@ func TestNewMasterRestatesAnOrderByKeyBeforeItServes(t *testing.T) {
 		require.NoError(t, r.finish(open[0]))
 	})
 }
+
+func TestRestatedOrderByKeyTellsWhichMessagesMayBeRenewed(t *testing.T) {
+	runRig(t, 0, func(t *testing.T, r *rig) {
+		r.startKeyed("abc")
+		open := r.take(3, true)
+		renew := func(i int) error {
+			_, _, _, err := r.Renew(open[i], "T", "g", 0, open[i].Offset, 60_000)
+			return err
+		}
+		require.NoError(t, renew(0))
+		_, _, _, err := r.ChangeInvisible(open[1], "T", "g", 0, 1, 60_000) // all three end at the same time
+		require.NoError(t, err)
+		require.NoError(t, r.o.Offsets.Save())
+		r.expireFirstFile()
+		r.kill()
+		_ = r.o.FS.Remove(r.tablePath()) // a new replica has none
+		r.Start(true)
+		require.NoError(t, renew(0))
+		require.ErrorIs(t, renew(1), ErrSettled)
+		require.NoError(t, renew(2))
+		require.NoError(t, r.finish(open[1]))
+	})
+}
+
+func (r *rig) expireFirstFile() {
+	for range 300 {
+		r.put(storetest.Message("other", 0, strings.Repeat("x", 1000), "", ""), nil)
+	}
+	require.NoError(r.t, r.CatchUp())
+	require.NoError(r.t, r.log.Flush())
+	require.NoError(r.t, r.disk.Chtimes("/s/commitlog/00000000000000000000", time.Unix(1, 0)))
+	r.log.DeleteExpiredFiles()
+	after(time.Second)
+	require.Positive(r.t, r.log.MinPhyOffset())
+}

@@ -30,6 +30,8 @@ const (
 	Restore
 	// Renew is a Delay that the consumer has not asked for.
 	Renew
+	// RestoreDelayed is Restore for messages that are Delayed.
+	RestoreDelayed
 )
 
 // Change is one record of the log.
@@ -84,7 +86,7 @@ func (q *Queue) Apply(c *Change, p codec.PhyOffset, visible int64) *Queue {
 		}
 	}
 	var pop *Pop
-	if c.Op == Deliver || c.Op == Restore {
+	if c.Op == Deliver || c.Op == Restore || c.Op == RestoreDelayed {
 		pop = &Pop{Time: c.Time, attempt: c.Attempt}
 	}
 	for _, at := range c.Offsets {
@@ -110,10 +112,10 @@ func (q *Queue) Apply(c *Change, p codec.PhyOffset, visible int64) *Queue {
 			m.Visible, m.changed, m.suspended = visible, isRenewed, false
 		case Discount:
 			m.suspended = true
-		case Restore:
+		case Restore, RestoreDelayed:
 			if m.Pop == nil {
 				q.setPop(m, pop)
-				m.Visible, m.suspended = visible, true
+				m.Visible, m.suspended, m.changed = visible, true, uint8(bit(c.Op == RestoreDelayed, isDelayed))
 			}
 		}
 		q.rank(first)
@@ -145,11 +147,14 @@ func (q *Queue) RestateDeliveries(skew int64) (changes []Change) {
 		if m.Pop == nil {
 			continue
 		}
-		if last == nil || m.Pop != last.Pop || m.Visible != last.Visible {
+		if last == nil || m.Pop != last.Pop || m.Visible != last.Visible || m.Delayed() != last.Delayed() {
 			changes = append(changes, Change{Op: Restore, From: q.Next, Time: m.Pop.Time, Millis: m.Visible + skew - m.Pop.Time,
 				Attempt: m.Pop.attempt})
 		}
 		c := &changes[len(changes)-1]
+		if m.Delayed() {
+			c.Op = RestoreDelayed
+		}
 		if c.Offsets, last = append(c.Offsets, m.Offset), m; m.Acked {
 			acks = append(acks, Change{Op: Ack, From: q.Next, Offsets: []codec.QueueOffset{m.Offset}})
 		}

@@ -38,7 +38,7 @@ func ParseChange(data []byte) (Change, error) {
 	for range r.Len() {
 		c.Added = append(c.Added, Added{c.From + codec.QueueOffset(r.Int()), Key(r.Int()), int32(r.Int()), int32(r.Int())})
 	}
-	r.Require(c.Op >= Add && c.Op <= Renew)
+	r.Require(c.Op >= Add && c.Op <= RestoreDelayed)
 	return c, r.Err
 }
 
