@@ -141,7 +141,7 @@ func (l *SwitchLink) report(offset store.PhyOffset, log LogEnds) error {
 		l.begin(offset, offset)
 	case !l.slave.lastFile || last <= log.Min:
 		l.begin(log.Min, 0)
-	case l.chooses:
+	case l.chooses && !l.slave.learner: // a learner never takes over
 		l.wanted = last
 	default:
 		l.begin(last, 0)
