@@ -111,15 +111,7 @@ func TestNewMasterRestatesAnOrderByKeyBeforeItServes(t *testing.T) {
 		r.kill()
 		r.slave.Store(true)
 		r.StandBy()
-		for range 300 {
-			r.put(storetest.Message("other", 0, strings.Repeat("x", 1000), "", ""), nil)
-		}
-		require.NoError(t, r.CatchUp())
-		require.NoError(t, r.log.Flush())
-		require.NoError(t, r.disk.Chtimes("/s/commitlog/00000000000000000000", time.Unix(1, 0)))
-		r.log.DeleteExpiredFiles()
-		after(time.Second)
-		require.Positive(t, r.log.MinPhyOffset())
+		r.expireFirstFile()
 		r.slave.Store(false)
 		r.Start(true)
 		require.NoError(t, r.finish(open[1]))

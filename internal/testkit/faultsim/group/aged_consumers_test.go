@@ -9,14 +9,19 @@ import (
 	"skylark/codec"
 )
 
-// replaceDisks lets the log expire, and returns a master that has never had the deleted files.
-func (r *rig) replaceDisks(master *machine) *machine {
-	r.expireLog(master)
+// wipeSlaves gives one slave after the other an empty disk, and waits until it is in sync again.
+func (r *rig) wipeSlaves(master *machine) {
 	for _, m := range r.others(master) {
 		m.wipe()
 		m.start()
 		r.awaitSync()
 	}
+}
+
+// replaceDisks lets the log expire, and returns a master that has never had the deleted files.
+func (r *rig) replaceDisks(master *machine) *machine {
+	r.expireLog(master)
+	r.wipeSlaves(master)
 	next := r.failOver(master)
 	master.start()
 	r.awaitSync()
@@ -97,11 +102,7 @@ func TestReplicaThatWantsOnlyTheLastFileGetsWhatStillWaits(t *testing.T) {
 				r.must(master, putGroup(slowPops.group, 16))
 				want := leave(r, master)
 				r.rollLog(master)
-				for _, m := range r.others(master) {
-					m.wipe()
-					m.start()
-					r.awaitSync()
-				}
+				r.wipeSlaves(master)
 				require.ElementsMatch(r.t, want, r.acknowledgeFor(r.failOver(master), slowPops, 100*time.Second))
 			})
 		})

@@ -24,11 +24,7 @@ func TestNewReplicaKnowsTheOrderedAcksOfArchivedMessages(t *testing.T) {
 				elapse(2 * keyedPops.invisible)
 				r.must(master, keyedPops.ack(r.deliveries(r.must(master, keyedPops.pop(1)))[0].receipt))
 				r.expireLog(master)
-				for _, m := range r.others(master) {
-					m.wipe()
-					m.start()
-					r.awaitSync()
-				}
+				r.wipeSlaves(master)
 				master = r.failOver(master)
 				var got []codec.QueueOffset
 				for _, d := range r.deliveries(r.must(master, keyedPops.pop(9))) {

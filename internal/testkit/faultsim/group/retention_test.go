@@ -92,11 +92,7 @@ func TestEmptiedReplicasKeepALongRetention(t *testing.T) {
 			elapse(time.Second)
 			return master.disk.Chtimes(first, time.Unix(1, 0)) != nil
 		})
-		for _, m := range r.others(master) {
-			m.wipe()
-			m.start()
-			r.awaitSync()
-		}
+		r.wipeSlaves(master)
 		master = r.failOver(master)
 		want = append(want, r.fill(master, plain, 3)...)
 		got := r.readQueue(master, consumers, at(20))
