@@ -128,8 +128,7 @@ func (batch *Batch) route(s *propertySummary) error {
 			return refusal.Newf(codec.RespMessageIllegal, "the property DELAY has the value %q, which is no number", s.delay)
 		}
 	}
-	prepared := s.transaction || h.SysFlag&codec.SysFlagTransactionMask == codec.SysFlagTransactionPrepared
-	if prepared && !(h.ReconsumeTimes > 0 && level > 0) { // clients below 4.6.1 leave the mark on retries
+	if s.transaction && !(h.ReconsumeTimes > 0 && level > 0) { // clients below 4.6.1 leave the mark on retries
 		return batch.routeHalf(s)
 	}
 	switch {

@@ -93,6 +93,7 @@ func (batch *Batch) copyProperties(dead bool) (s propertySummary) {
 	for name, value := range codec.EachProperty(props) {
 		s.note(name, value)
 	}
+	s.transaction = s.transaction || h.SysFlag&codec.SysFlagTransactionMask == codec.SysFlagTransactionPrepared
 	if s.strip || dead {
 		drop := reservedProperties[:len(reservedProperties)-1]
 		if dead {

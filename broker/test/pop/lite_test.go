@@ -10,6 +10,7 @@ import (
 	"time"
 
 	v2 "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	. "skylark/broker/internal/brokertest"
@@ -131,6 +132,20 @@ func TestLiteGroupAttributes(t *testing.T) {
 		b.expect("two", "x1", "y1")
 		for _, props := range []string{"../x", "a,%LMQ%b", "a\x02DELAY\x011"} {
 			require.Equal(t, codec.RespMessageIllegal, b.Send("P", 0, codec.PropLiteTopic+"\x01"+props, []byte("x")).Code)
+		}
+	})
+}
+
+func TestHalfMessageWithOnlyItsSysFlagIsRefusedInALiteTopicAndInABatch(t *testing.T) {
+	withLiteBroker(t, "", func(t *testing.T, b liteBroker) {
+		b.CreateTopic("T", 1, 6)
+		for topic, data := range map[string][]byte{"P": []byte("x"), "T": BatchEntry(t, "x", "")} {
+			resp := b.Do(SendWith(topic, data, func(h *codec.SendMessageHeader) {
+				h.SysFlag, h.Batch = codec.SysFlagTransactionPrepared, topic == "T"
+				h.Properties = codec.Field{Value: []byte(codec.PropLiteTopic + "\x01a\x02PGROUP\x01pg")}
+			}))
+			assert.Equal(t, codec.RespMessageIllegal, resp.Code, topic)
+			assert.Contains(t, string(resp.Remark), "transactional", topic)
 		}
 	})
 }
