@@ -51,14 +51,19 @@ func (tx *transaction) describe(uniqKey string, now int64) Open {
 
 // OpenTransactions lists up to limit open transactions, those first that are furthest behind in the half queue. It may
 // wait for the disk.
-func (s *TransactionalMessageService) OpenTransactions(limit int) (out []Open) {
+func (s *TransactionalMessageService) OpenTransactions(limit int) []Open {
+	return s.FindOpen(limit, func(string, codec.PhyOffset) bool { return true })
+}
+
+// FindOpen is OpenTransactions for those that are wanted. It calls wanted with the lock of the transactions.
+func (s *TransactionalMessageService) FindOpen(limit int, wanted func(topic string, at codec.PhyOffset) bool) (out []Open) {
 	now := clock.Steady(s.o.Clock)
 	s.t.mu.Lock()
 	for _, tx := range s.t.halves.items[s.t.halves.head:] {
 		if len(out) >= limit {
 			break
 		}
-		if tx != nil && !done(tx) {
+		if tx != nil && !done(tx) && wanted(tx.topic, tx.phyOffset) {
 			out = append(out, tx.describe("", now))
 		}
 	}

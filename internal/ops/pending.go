@@ -53,7 +53,11 @@ func listPending[T any](ctx context.Context, s *Session, kind string, a *Pending
 	}
 	req := Request(codec.ReqListPending, &insight.PendingHeader{Kind: kind, Topic: a.Topic, Limit: int32(a.Limit)})
 	answers, err := Gather(ctx, s, s.Readers, func(b Broker) ([]insight.Pending, error) {
-		list, err := decodeInsight[[]insight.Pending](s.Call(ctx, b, req))
+		resp, err := s.Call(ctx, b, req)
+		if err == nil && resp.Lookup(insight.SearchCut) != nil {
+			s.warnf("%v stopped its search, because too many other messages wait there; the list may be incomplete", b)
+		}
+		list, err := decodeInsight[[]insight.Pending](resp, err)
 		if insight.IsUnsupported(err) {
 			s.warnf("%v cannot list its %s%s", b, kind, s.javaCount(ctx, b, kind, a.Topic))
 			return nil, nil

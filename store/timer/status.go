@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strconv"
 	"time"
@@ -125,6 +126,20 @@ type Waiting struct {
 // List gives up to limit messages that wait, by their slots from the time on; topic "" = all topics. The times of
 // messages that roll come from the messages, so those may be out of order. It reads files and may wait for the disk.
 func (s *TimerMessageStore) List(topic string, from time.Time, limit int) (out []Waiting, err error) {
+	hash := codec.JavaHashBytes([]byte(topic))
+	_, err = s.Walk(from, math.MaxInt, func(h int32) bool { return topic == "" || h == hash }, func(w Waiting) bool {
+		if len(out) < limit && (topic == "" || w.Topic == topic) {
+			out = append(out, w)
+		}
+		return len(out) < limit
+	})
+	return out, err
+}
+
+// Walk visits the messages that wait, in the order of List, until visit returns false or it has looked at limit entries of
+// the wheel. It reads only the messages for whose topic's Java hash wanted is true. all reports whether it reached the end.
+func (s *TimerMessageStore) Walk(from time.Time, limit int, wanted func(topicHash int32) bool, visit func(Waiting) bool,
+) (all bool, err error) {
 	s.mu.Lock()
 	slots := map[int64]int64{}
 	s.wheel.each(func(t int64, sl slot) {
@@ -139,32 +154,30 @@ func (s *TimerMessageStore) List(topic string, from time.Time, limit int) (out [
 	var buf []byte
 	for _, t := range times {
 		for pos := slots[t]; pos != none; {
-			if len(out) >= limit {
-				return out, nil
+			if limit--; limit < 0 {
+				return false, nil
 			}
 			u, err := r.back(pos)
 			if err != nil || u.prev >= pos {
 				break // its slot is being delivered, or the log is damaged, which dequeue says
 			}
-			pos = u.prev
+			if pos = u.prev; !wanted(u.hash) {
+				continue
+			}
 			raw, err := s.o.Store.ReadRecord(u.phy, buf)
 			if errors.Is(err, store.ErrNotFound) {
 				continue
 			}
 			if err != nil {
-				return out, fail("record", u.phy, err)
+				return false, fail("record", u.phy, err)
 			}
 			buf = raw
-			rec, err := codec.ParseRecord(raw, false)
-			if err != nil {
-				continue
-			}
-			if w := s.waiting(&rec, &u); topic == "" || w.Topic == topic {
-				out = append(out, w)
+			if rec, err := codec.ParseRecord(raw, false); err == nil && !visit(s.waiting(&rec, &u)) {
+				return false, nil
 			}
 		}
 	}
-	return out, nil
+	return true, nil
 }
 
 func (s *TimerMessageStore) waiting(rec *codec.Record, u *unit) Waiting {

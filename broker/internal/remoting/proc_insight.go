@@ -42,6 +42,14 @@ func (p *insightProcessor) groups(r *rpc.Request) response {
 	return standardJSON(list, nil)
 }
 
+func (p *insightProcessor) pending(_ *rpc.Request, h *insight.PendingHeader) response {
+	list, cut, err := p.manage.Pending(h)
+	if cut {
+		return standardJSON(list, err).with(insight.SearchCut, "true")
+	}
+	return standardJSON(list, err)
+}
+
 func (p *insightProcessor) activity(_ *rpc.Request, h *insight.ActivityHeader) response {
 	return standardJSON(p.manage.Activity(h), nil)
 }

@@ -200,7 +200,7 @@ func addQueryRows(t *reqtable.Table, p *pools, o *Options) {
 	t.Add(codec.ReqGetActivity, p.admin, reqtable.Topic|reqtable.Group, reqtable.Get, withHeader(tools.activity))
 	t.Add(codec.ReqInspectGroup, p.admin, reqtable.Group, reqtable.Get,
 		withHeader(asks(tools.manage.InspectGroup, standardJSON)))
-	t.Add(codec.ReqListPending, p.admin, reqtable.Cluster, reqtable.Get, withHeader(asks(tools.manage.Pending, standardJSON)))
+	t.Add(codec.ReqListPending, p.admin, reqtable.Cluster, reqtable.Get, withHeader(tools.pending))
 	t.Add(codec.ReqGetAuditLog, p.admin, reqtable.Cluster, reqtable.Get, noArgs(tools.auditLog))
 	t.Add(codec.ReqResendToPop, p.admin, reqtable.Group, reqtable.Sub, withHeader(tools.resend))
 

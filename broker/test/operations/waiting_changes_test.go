@@ -64,6 +64,47 @@ func TestMessagesOfADeletedTopicAreNotListedAsWaiting(t *testing.T) {
 	})
 }
 
+func TestWaitingMessageIsListedBehindManyOthers(t *testing.T) {
+	for _, c := range []struct {
+		name, props, topic string
+		others             int
+		cut                bool
+	}{
+		{"level, other topic", "DELAY\x0117\x02", "T", 1100, false},
+		{"level, deleted topic", "DELAY\x0117\x02", "", 1100, false},
+		{"level, too many", "DELAY\x0117\x02", "T", 20_001, true},
+		{"timer, other topic", "TIMER_DELAY_SEC\x013600\x02", "T", 20_001, false},
+		{"timer, deleted topic", "TIMER_DELAY_SEC\x013600\x02", "", 1100, false},
+		{"timer, too many", "TIMER_DELAY_SEC\x013600\x02", "", 20_001, true},
+		{"half, deleted topic", HalfProps("p"), "", 20, false},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			twoBrokers(t, "", func(f *fleet) {
+				f.a.CreateTopic("Other", 1, 6)
+				for range c.others {
+					f.a.MustSend("Other", 0, c.props, "x")
+				}
+				Elapse(2 * time.Second)
+				f.a.MustSend("T", 0, c.props+Uniq("wanted"), "x")
+				if Elapse(time.Second); c.topic == "" {
+					f.a.RecreateTopic("Other")
+				}
+				s, args := ops.NewSession(f.target), &ops.PendingArgs{Topic: c.topic, Limit: 10}
+				timers, err := s.ListTimers(f.Context(), args)
+				require.NoError(f, err)
+				open, err := s.ListTransactions(f.Context(), args)
+				require.NoError(f, err)
+				if warnings, _ := s.Warnings(); c.cut {
+					require.Contains(f, fmt.Sprint(warnings), "stopped its search")
+				} else {
+					require.Contains(f, fmt.Sprint(timers.Items, open.Items), "wanted")
+					require.Empty(f, warnings)
+				}
+			})
+		})
+	}
+}
+
 func TestStoryOfAMovedTimerTellsOfNoRecall(t *testing.T) {
 	twoBrokers(t, "", func(f *fleet) {
 		f.joinOver(func() bool { return true })

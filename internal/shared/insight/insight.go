@@ -201,6 +201,10 @@ const (
 // MaxPending bounds the response to SKYLARK_LIST_PENDING.
 const MaxPending = 1000
 
+// SearchCut is a header field of the response to SKYLARK_LIST_PENDING. It is set if the list may lack messages, because too
+// many others wait before them.
+const SearchCut = "searchCut"
+
 // PendingHeader is the header of SKYLARK_LIST_PENDING.
 type PendingHeader struct {
 	Kind  string `ext:"kind,required"`

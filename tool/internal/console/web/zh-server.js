@@ -153,6 +153,7 @@ export default {
   "create the topic to go on: {}": '请先创建该主题再继续：{}',
   "no member of {} has read its retry topic yet; only remoting push consumers do": '{} 还没有成员读取过其重试主题；只有 Remoting 的 Push 消费者会读取',
   "{} cannot resend to a group that pops; {}": '{} 不能向 POP 消费组重发；{}',
+  "{} stopped its search, because too many other messages wait there; the list may be incomplete": '{} 上等待的其他消息过多，已停止搜索；列表可能不完整',
   "{} cannot list its {}{}": '{} 无法列出 {}{}',
   "{} cannot list its timers{}": '{} 无法列出定时消息{}',
   "{} cannot list its transactions{}": '{} 无法列出事务{}',
