@@ -16,6 +16,8 @@ type Cause string
 
 // The causes, the most fundamental first.
 const (
+	BrokerDown           Cause = "broker-down"
+	NoMaster             Cause = "no-master"
 	Disabled             Cause = "disabled"
 	DamagedRecord        Cause = "damaged-record"
 	NoConsumer           Cause = "no-consumer"
@@ -42,6 +44,10 @@ const (
 )
 
 var explanations = map[Cause]struct{ summary, advice string }{
+	BrokerDown: {"A broker with queues of the group is down",
+		"The lag leaves out its messages. Start that broker. If it is gone for good, run mqadmin wipeWritePerm for it."},
+	NoMaster: {"A broker has no master, and the group finishes nothing there",
+		"Start the replicas that are down. In controller mode, also check that most controllers are running."},
 	Disabled:   {"Consumption is switched off", "Enable the group."},
 	NoConsumer: {"No consumer is connected", "Start a consumer, or delete the group if it is no longer needed."},
 	DamagedRecord: {"A queue waits for a replica's copy of a damaged message",
@@ -167,10 +173,12 @@ func (s *Session) DiagnoseGroup(ctx context.Context, a *DiagnoseArgs) (*Diagnosi
 	if after == before {
 		d.InRate = after.inRate
 	}
+	former := s.strandedQueues(ctx, after)
+	d.addOutage(BrokerDown, nil, s.downBrokers(ctx, after, former))
 	if missing := s.missingTopics(ctx, after); len(missing) > 0 {
 		d.add(MissingTopic, nil, "{0}", strings.Join(missing, ", "))
 	}
-	d.addStranded(s.strandedQueues(ctx, after))
+	d.addStranded(former)
 	d.addExpiry(after)
 	return d, nil
 }
@@ -319,6 +327,7 @@ func diagnose(before, after *Group, window time.Duration, retries int64) *Diagno
 		d.add(Disabled, nil, "")
 		return d
 	}
+	defer d.addNoMaster(after.stoppedAtSlaves(m.served))
 	if d.addDamaged(after); d.Members == 0 && m.out == 0 {
 		d.add(NoConsumer, nil, "")
 		d.addPassedOver(after)

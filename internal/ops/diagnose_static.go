@@ -18,13 +18,29 @@ type stranded struct {
 	bypassed bool
 }
 
-// describeGroup is GetGroup with a warning if the lag leaves out a former broker.
+// describeGroup is GetGroup with a warning if the lag leaves out a broker.
 func (s *Session) describeGroup(ctx context.Context, a *GroupArgs) (*Group, error) {
 	g, err := s.GetGroup(ctx, a)
-	if err == nil && g.mapped {
-		s.strandedQueues(ctx, g)
+	if err != nil {
+		return g, err
 	}
-	return g, err
+	var former []stranded
+	if g.mapped {
+		former = s.strandedQueues(ctx, g)
+	}
+	s.downBrokers(ctx, g, former)
+	return g, nil
+}
+
+// askedTopics returns maxAskedTopics of a group's ordinary topics at most.
+func (g *Group) askedTopics() []string {
+	topics := map[string]bool{}
+	maps.Copy(topics, g.subscribed)
+	for _, q := range g.Queues {
+		topics[q.Topic] = true
+	}
+	names := slices.DeleteFunc(sortedKeys(topics), func(t string) bool { return codec.IsLMQ(t) || codec.IsRetryTopic(t) })
+	return names[:min(len(names), maxAskedTopics)]
 }
 
 // strandedQueues warns of what it finds. It asks about maxAskedTopics at most, and ignores errors, since the user may lack
@@ -33,15 +49,9 @@ func (s *Session) strandedQueues(ctx context.Context, g *Group) (list []stranded
 	if s.Direct != "" { // the other brokers are unknown
 		return nil
 	}
-	topics := map[string]bool{}
-	maps.Copy(topics, g.subscribed)
-	for _, q := range g.Queues {
-		topics[q.Topic] = true
-	}
-	names := slices.DeleteFunc(sortedKeys(topics), func(t string) bool { return codec.IsLMQ(t) || codec.IsRetryTopic(t) })
-	all := s.fork()
+	names, all := g.askedTopics(), s.fork()
 	all.Cluster, all.Broker = "", ""
-	found := make([][]stranded, min(len(names), maxAskedTopics))
+	found := make([][]stranded, len(names))
 	parallel(len(found), func(i int) { found[i] = all.strandedIn(ctx, g, names[i]) })
 	selected, _ := s.Readers(ctx) // they have been looked up
 	list = slices.DeleteFunc(slices.Concat(found...), func(q stranded) bool {
@@ -92,6 +102,25 @@ func (s *Session) strandedIn(ctx context.Context, g *Group, topic string) (list 
 	return list
 }
 
+// leadsAllQueues reports whether a topic is static, and the masters that are up lead all its queues. Any other broker then
+// has only former segments.
+func (s *Session) leadsAllQueues(ctx context.Context, topic string) bool {
+	h := &codec.TopicRequestHeader{TopicHeader: codec.TopicHeader{Logical: new(true)}, Topic: topic}
+	shares, _ := Ask[topicShare](ctx, s, s.Masters, Request(codec.ReqGetTopicConfig, h))
+	led, total := map[int32]bool{}, 0
+	for _, r := range shares {
+		if m := r.Value.MappingDetail; m != nil {
+			total = max(total, int(m.TotalQueues))
+			for id, items := range m.HostedQueues {
+				if len(items) > 0 && items[len(items)-1].BrokerName == r.Broker.Name {
+					led[id] = true
+				}
+			}
+		}
+	}
+	return total > 0 && len(led) == total
+}
+
 func (g *Group) popsWithoutOrder(topic string) bool {
 	return (g.Config.Ordered == nil || !*g.Config.Ordered) &&
 		slices.ContainsFunc(g.Queues, func(q Progress) bool { return q.Topic == topic && q.Popped && !q.Ordered })
@@ -105,16 +134,7 @@ func (d *Diagnosis) addStranded(list []stranded) {
 	waits := func(q Progress) bool {
 		return slices.ContainsFunc(list, func(s stranded) bool { return s.head == q.key() && !s.bypassed })
 	}
-	var kept []Finding
-	for _, f := range d.Findings {
-		if f.Cause == UnownedQueue || f.Cause == SlowConsumers {
-			if f.Queues = slices.DeleteFunc(f.Queues, waits); len(f.Queues) == 0 {
-				continue
-			}
-		}
-		kept = append(kept, f)
-	}
-	d.Findings = kept
+	d.excuse(waits, UnownedQueue, SlowConsumers)
 	named := map[[2]string]bool{}
 	for _, q := range list {
 		if key := [2]string{q.head.Topic, q.former}; !named[key] {

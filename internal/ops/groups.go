@@ -240,6 +240,7 @@ type Group struct {
 	ownersKnown bool
 	mapped      bool                  // see insight.Group
 	limits      map[string]rate.Usage // by broker
+	masterless  map[string]bool       // the brokers for which a slave has answered
 }
 
 // GetGroup describes a group, with the owner and the lag of each queue.
@@ -249,7 +250,7 @@ func (s *Session) GetGroup(ctx context.Context, a *GroupArgs) (*Group, error) {
 		return nil, err
 	}
 	g := &Group{Name: a.Group, Subscriptions: []Subscription{}, Members: []Member{}, Queues: []Progress{},
-		limits: map[string]rate.Usage{}}
+		limits: map[string]rate.Usage{}, masterless: map[string]bool{}}
 	subscriptions := map[string]insight.Subscription{}
 	for _, r := range views {
 		if c := r.Value.Config; c != nil && (g.Config.Name == "" || !c.ConsumeEnable) {
@@ -262,6 +263,7 @@ func (s *Session) GetGroup(ctx context.Context, a *GroupArgs) (*Group, error) {
 		}
 		g.limits[r.Broker.Name] = rate.Usage{PerSecond: r.Value.Limit, Held: r.Value.Held, Waiting: r.Value.Waiting}
 		g.ownersKnown, g.mapped = g.ownersKnown || r.Value.KnowsOwners, g.mapped || r.Value.Mapped
+		g.masterless[r.Broker.Name] = r.Broker.ID != codec.MasterID && s.Broker != r.Broker.Addr
 		if g.differing == nil {
 			g.differing = r.Value.Differing
 		}

@@ -16,6 +16,7 @@ type StaticCluster struct {
 	Conf  string
 	epoch int64
 	items []body.LogicQueueMappingItem
+	zero  *Instance // the leader of queue 0, if any
 	A, B  *Instance
 	// ReleaseFirst makes moves as Skylark's mqadmin does. Java's tells the next leader first, and the former one only once.
 	ReleaseFirst bool
@@ -47,8 +48,17 @@ func (c *StaticCluster) tell(b *Instance, items []body.LogicQueueMappingItem) {
 			queues := max(4, int32(c.epoch)+2) // each move takes a new one
 			d.HostedQueues[1], h.ReadQueueNums, h.WriteQueueNums = items, queues, queues
 		}
+		if b == c.zero {
+			d.HostedQueues[0] = []body.LogicQueueMappingItem{{BrokerName: d.BrokerName, EndOffset: -1}}
+		}
 	})
 	Permitted(c.t, b.Do(req))
+}
+
+// LeadBoth gives queue 0 to the broker that queue 1 has moved to. Until then, it looks like that of a broker that is down.
+func (c *StaticCluster) LeadBoth(leader *Instance) {
+	c.zero = leader
+	c.tell(leader, c.items)
 }
 
 // BeginMove and Place are the steps of mqadmin remappingStaticTopic.

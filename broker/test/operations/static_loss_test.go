@@ -286,6 +286,8 @@ func TestDiagnosisNamesTheFormerBrokerOfAStaticQueue(t *testing.T) {
 		f.a = c.B // it gets the member
 		require.Equal(f, []string{"former-broker-down: queue 1 of T has older messages on broker-a"}, f.findings())
 		c.B.Commit("g", "T", 1, 103)
+		require.Equal(f, []string{"broker-down: broker-a"}, f.findings(), "no other broker leads queue 0")
+		c.LeadBoth(c.B)
 		require.Equal(f, []string{"healthy: "}, f.findings())
 	})
 	afterAMove(t, func(f *fleet, c *StaticCluster) {
@@ -398,6 +400,7 @@ func TestOrderedPopsThatHaveFinishedAFormerBrokerDoNotMissIt(t *testing.T) {
 	afterAMove(t, func(f *fleet, c *StaticCluster) {
 		c.B.CreateGroup("g", func(g *body.SubscriptionGroupConfig) { g.ConsumeMessageOrderly = true })
 		require.Equal(f, []string{"b", "c", "d"}, append(ackAll(c.A, true), ackAll(c.B, true)...))
+		c.LeadBoth(c.B)
 		c.A.HangUpAndStop()
 		f.a = c.B
 		require.Equal(f, []string{"healthy: "}, f.findings())

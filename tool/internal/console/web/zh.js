@@ -406,6 +406,12 @@ export default {
   'Unread messages lie in a queue that consumers cannot see': '消费者看不到的队列中有未读消息',
   'Raise the number of read queues until the group has finished them.': '请增加读队列数，直到该消费组消费完这些消息。',
   '{0} messages in queue {1} of {2} on {3}': '{3} 上 {2} 的队列 {1} 中有 {0} 条消息',
+  'A broker with queues of the group is down': '该消费组的部分队列所在的 Broker 已宕机',
+  'The lag leaves out its messages. Start that broker. If it is gone for good, run mqadmin wipeWritePerm for it.':
+    '堆积量不包含其中的消息。请启动该 Broker。如果它已永久下线，请对它运行 mqadmin wipeWritePerm。',
+  'A broker has no master, and the group finishes nothing there': '有 Broker 没有主节点，该消费组在那里没有任何进展',
+  'Start the replicas that are down. In controller mode, also check that most controllers are running.':
+    '请启动已宕机的副本。在 Controller 模式下，还请确认多数 Controller 正在运行。',
   'A queue of a static topic has moved, and its former broker is down': '静态主题的队列已迁移，而它原来所在的 Broker 已宕机',
   "Pull and ordered consumers wait for it, and other consumers get its messages later. The lag leaves those out. Start that broker. If it is lost for good, give up its messages: start an empty broker of that name, and run mqadmin updateStaticTopic -fr true with the present number of queues.":
     '拉取消费者和顺序消费者会等待它，其他消费者稍后才会收到其中的消息。堆积量不包含这些消息。请启动该 Broker。如果它已永久丢失，可以放弃其中的消息：' +
