@@ -56,6 +56,8 @@ type Options struct {
 	Clock    clock.Clock
 	// Horizon, unless nil, tells which topics hide messages. Those do not count as lag.
 	Horizon func(topic string) store.Horizon
+	// Unused, unless nil, tells the topics in which a group's offsets are no progress, because it broadcasts.
+	Unused func(group, topic string) bool
 }
 
 // Admin answers the questions. All methods may be called from any goroutine; most read the disk.
@@ -100,11 +102,14 @@ func (a *Admin) Subscribes(groupName, topicName string) bool {
 		a.o.Consumers.Find(groupName, codec.NormalTopicOf(topicName, groupName)) != nil
 }
 
-// ConsumedTopics lists the topics in which a group has offsets, and their POP retry topics.
+// ConsumedTopics lists the topics in which a group has offsets that it uses, and their POP retry topics.
 func (a *Admin) ConsumedTopics(groupName string) []string {
 	names := a.o.Offsets.TopicsOf(groupName)
 	for _, name := range names {
 		names = append(names, a.PopRetryTopics(groupName, name)...)
+	}
+	if a.o.Unused != nil {
+		names = slices.DeleteFunc(names, func(name string) bool { return a.o.Unused(groupName, name) })
 	}
 	slices.Sort(names)
 	return slices.Compact(names)
