@@ -146,7 +146,7 @@ func (a *Admin) BrokerConsumeStats(brokerAddr string, ordered bool) *body.Consum
 				continue
 			}
 			stats := &body.ConsumeStats{OffsetTable: map[body.MessageQueue]*body.OffsetWrapper{}}
-			a.AddProgress(stats, g.Name, name, t.Config.WriteQueueNums)
+			a.AddProgress(stats, g.Name, name, t.Config.ReadQueueNums)
 			for _, o := range stats.OffsetTable {
 				list.TotalDiff += int64(o.BrokerOffset - o.ConsumerOffset)
 				list.TotalInflightDiff += int64(o.PullOffset - o.ConsumerOffset)

@@ -125,3 +125,17 @@ func TestResetOfAGroupThatIsClusteringAgainIsLag(t *testing.T) {
 		f.requireLag(3)
 	})
 }
+
+func TestEachCountOfLagCoversTheQueuesThatAreRead(t *testing.T) {
+	for _, c := range []struct{ read, write, lag int64 }{{2, 1, 3}, {1, 2, 0}} {
+		twoBrokers(t, "", func(f *fleet) {
+			f.a.CreateTopic("T", 2, 6)
+			f.a.SendN("T", 1, 3)
+			f.a.Commit("g", "T", 1, 0)
+			Permitted(f, f.a.Call(codec.ReqUpdateAndCreateTopic, &codec.CreateTopicRequestHeader{Topic: "T", Perm: 6,
+				DefaultTopic: codec.AutoCreateTopicKey, TopicFilterType: "SINGLE_TAG", ReadQueueNums: int32(c.read),
+				WriteQueueNums: int32(c.write)}, nil))
+			f.requireLag(c.lag)
+		})
+	}
+}
