@@ -58,6 +58,8 @@ type Options struct {
 	Horizon func(topic string) store.Horizon
 	// Unused, unless nil, tells the topics in which a group's offsets are no progress, because it broadcasts.
 	Unused func(group, topic string) bool
+	// Unbegun, unless nil, lists the topics that a group must read from their start, although it may have no offsets there.
+	Unbegun func(group string) []string
 }
 
 // Admin answers the questions. All methods may be called from any goroutine; most read the disk.
@@ -102,9 +104,12 @@ func (a *Admin) Subscribes(groupName, topicName string) bool {
 		a.o.Consumers.Find(groupName, codec.NormalTopicOf(topicName, groupName)) != nil
 }
 
-// ConsumedTopics lists the topics in which a group has offsets that it uses, and their POP retry topics.
+// ConsumedTopics lists the topics in which a group has offsets that it uses, the Unbegun ones, and their POP retry topics.
 func (a *Admin) ConsumedTopics(groupName string) []string {
 	names := a.o.Offsets.TopicsOf(groupName)
+	if a.o.Unbegun != nil {
+		names = append(names, a.o.Unbegun(groupName)...)
+	}
 	for _, name := range names {
 		names = append(names, a.PopRetryTopics(groupName, name)...)
 	}

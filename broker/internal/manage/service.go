@@ -120,12 +120,11 @@ type Service struct {
 
 // New returns a Service, which subscribes to changes of the topic table.
 func New(o Options) *Service {
-	svc := &Service{o: o, Admin: consumeradmin.New(consumeradmin.Options{BrokerName: o.Config.Broker().BrokerName,
+	svc := &Service{o: o}
+	svc.Admin = consumeradmin.New(consumeradmin.Options{BrokerName: o.Config.Broker().BrokerName,
 		Store: o.Store, Topics: o.Topics, Groups: o.Groups, Offsets: o.Offsets, Consumers: o.Consumers, Filters: o.Filters,
 		Popped: o.Pop.Position, GroupTPS: o.Stats.GroupTPS, Clock: o.Clock, Horizon: o.Store.Horizon,
-		Unused: func(group, topic string) bool {
-			return o.Stale.Unused(stale.Subscriber{Group: group, Topic: topic}, o.Offsets.Offsets)
-		}})}
+		Unused: svc.hasUnusedOffsets, Unbegun: svc.unbegunTopics})
 	o.Topics.OnChange(svc.topicsChanged)
 	o.Horizons.Watch(svc.deleted.Raise)
 	return svc

@@ -139,3 +139,13 @@ func TestEachCountOfLagCoversTheQueuesThatAreRead(t *testing.T) {
 		})
 	}
 }
+
+func TestEachCountOfLagCoversATopicThatWasMadeAgain(t *testing.T) {
+	twoBrokers(t, "", func(f *fleet) {
+		f.a.SendN("T", 0, 3)
+		f.a.Commit("g", "T", 0, 3)
+		f.a.RecreateTopic("T")
+		f.a.SendN("T", 0, 2)
+		f.requireLag(2)
+	})
+}
