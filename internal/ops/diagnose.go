@@ -335,7 +335,7 @@ func diagnose(before, after *Group, window time.Duration, retries int64) *Diagno
 		d.addBlockedKeys(after)
 		return d
 	}
-	d.addUnreadable(m.unreadable)
+	d.addForbidden(after, m.unreadable)
 	if len(after.differing) == 2 {
 		d.add(UnequalSubscriptions, nil, "clients {0} and {1}", after.differing[0], after.differing[1])
 	} else if after.Conflict != "" {
@@ -400,9 +400,14 @@ func (d *Diagnosis) addDamaged(g *Group) {
 	}
 }
 
-func (d *Diagnosis) addUnreadable(queues []Progress) {
-	if len(queues) > 0 {
-		f := d.add(Disabled, queues, "{0} on {1}", queues[0].Topic, queues[0].Broker)
+func (d *Diagnosis) addForbidden(g *Group, unreadable []Progress) {
+	if len(g.noBroadcast) > 0 {
+		f := d.add(Disabled, nil, "{0}", strings.Join(g.noBroadcast, ", "))
+		f.Summary = "The group may not broadcast"
+		f.Advice = "Allow broadcasting in the group's settings, or run the members in clustering mode."
+	}
+	if all := slices.Concat(unreadable, g.closed); len(all) > 0 {
+		f := d.add(Disabled, unreadable, "{0} on {1}", all[0].Topic, all[0].Broker)
 		f.Summary = "The group may not read a topic"
 		f.Advice = "Restore the read permission in the topic's perm or in brokerPermission, or lift the group's ban on it."
 	}

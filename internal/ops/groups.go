@@ -237,6 +237,8 @@ type Group struct {
 	inRate      float64
 	sentBack    int64
 	hidden      []Progress // see insight.Group
+	closed      []Progress // see insight.Group; they have only a topic and a broker
+	noBroadcast []string   // the brokers that say MayNotBroadcast
 	ownersKnown bool
 	mapped      bool                  // see insight.Group
 	limits      map[string]rate.Usage // by broker
@@ -260,6 +262,12 @@ func (s *Session) GetGroup(ctx context.Context, a *GroupArgs) (*Group, error) {
 		g.inRate, g.OutRate, g.sentBack = g.inRate+r.Value.InRate, g.OutRate+r.Value.Rate, g.sentBack+r.Value.SentBack
 		for _, q := range r.Value.Hidden {
 			g.hidden = append(g.hidden, progressOf(r.Broker.Name, q, false))
+		}
+		for _, topic := range r.Value.Closed {
+			g.closed = append(g.closed, Progress{Topic: topic, Broker: r.Broker.Name})
+		}
+		if r.Value.MayNotBroadcast {
+			g.noBroadcast = append(g.noBroadcast, r.Broker.Name)
 		}
 		g.limits[r.Broker.Name] = rate.Usage{PerSecond: r.Value.Limit, Held: r.Value.Held, Waiting: r.Value.Waiting}
 		g.ownersKnown, g.mapped = g.ownersKnown || r.Value.KnowsOwners, g.mapped || r.Value.Mapped

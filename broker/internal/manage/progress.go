@@ -256,6 +256,7 @@ func (svc *Service) InspectGroup(h *insight.GroupHeader) (*insight.Group, error)
 	clientIDs := map[uint64]string{}
 	if members := svc.o.Consumers.Get(h.Group); members != nil {
 		g.Differing = members.Differing()
+		svc.inspectBroadcasters(g, members)
 		for _, c := range members.Clients() {
 			clientIDs[c.Conn.ID()] = c.ID
 		}
@@ -297,6 +298,21 @@ func (svc *Service) InspectGroup(h *insight.GroupHeader) (*insight.Group, error)
 		}
 	})
 	return g, nil
+}
+
+// inspectBroadcasters adds what keeps a broadcasting group from its messages.
+func (svc *Service) inspectBroadcasters(g *insight.Group, members *conn.Consumers) {
+	if !members.Broadcasting() {
+		return
+	}
+	configured := svc.o.Groups.Get(members.Group)
+	g.MayNotBroadcast = configured != nil && !configured.Config.ConsumeBroadcastEnable && members.Pushes()
+	for _, name := range slices.Sorted(maps.Keys(members.Subscriptions())) {
+		if svc.o.Topics.Get(name) != nil && !codec.IsRetryTopic(name) &&
+			(!svc.readable(name) || svc.o.Groups.Forbidden(members.Group, name)) {
+			g.Closed = append(g.Closed, name)
+		}
+	}
 }
 
 // filtersOf returns the different filters of a group's members and recent pops.

@@ -42,6 +42,10 @@ type Group struct {
 	Queues []Queue                       `json:"queues"`
 	// Hidden are the queues beyond readQueueNums in which the group has unfinished messages.
 	Hidden []Queue `json:"hidden,omitempty"`
+	// Closed are the topics that a permission keeps a broadcasting group from. It has no Queues there.
+	Closed []string `json:"closed,omitempty"`
+	// MayNotBroadcast means that the group's settings refuse its broadcasting push consumers.
+	MayNotBroadcast bool `json:"mayNotBroadcast,omitempty"`
 	// Pulled are the queues of the other topics in which the group has offsets, or has pulled since the broker started.
 	Pulled []PulledQueue `json:"pulled,omitempty"`
 	// LiteReset is what a reset of the parent topic would do. ResetsLite is false if resets do not reach lite topics here.
