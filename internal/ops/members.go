@@ -105,6 +105,12 @@ func (s *Session) addMembers(ctx context.Context, g *Group) error {
 
 // applyReports takes one report, or nil, for each member.
 func (s *Session) applyReports(g *Group, reports []*body.ConsumerRunningInfo) {
+	if allPull(reports) { // the broker remembers the pops from before a change of mode
+		for i := range g.Queues {
+			q := &g.Queues[i]
+			q.Popped = q.Popped && (q.firstUnacked != nil || q.ByKey != nil || codec.IsRetryTopic(q.Topic))
+		}
+	}
 	firstID, firstText := "", ""
 	for i, info := range reports {
 		if info == nil {
@@ -122,6 +128,12 @@ func (s *Session) applyReports(g *Group, reports []*body.ConsumerRunningInfo) {
 			g.Queues[j].applyReport(id, info)
 		}
 	}
+}
+
+// allPull reports whether every member has reported, some hold queues, and none pops.
+func allPull(reports []*body.ConsumerRunningInfo) bool {
+	return !slices.ContainsFunc(reports, func(r *body.ConsumerRunningInfo) bool { return r == nil || len(r.MQPopTable) > 0 }) &&
+		slices.ContainsFunc(reports, func(r *body.ConsumerRunningInfo) bool { return len(r.MQTable) > 0 })
 }
 
 // shareOwners gives each segment of a static topic's queue the owner of its newest one. Former brokers see only the leader.

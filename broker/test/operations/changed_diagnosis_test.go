@@ -2,6 +2,7 @@ package operations_test
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -31,6 +32,35 @@ func TestDiagnosisNamesWhatStopsABroadcastingGroup(t *testing.T) {
 				require.Equal(f, codec.RespNoPermission, f.a.PullGroup("g", "T", 0, 1).Code)
 				require.Equal(f, []string{c.want, "broadcasts: "}, f.causes())
 			})
+		})
+	}
+}
+
+func TestDiagnosisKnowsThatAGroupNoLongerPops(t *testing.T) {
+	for want, held := range map[string]map[int32]*body.ProcessQueueInfo{
+		"stuck-message: c holds offset 1 of queue 0 of T on broker-a": {
+			0: {CommitOffset: 1, CachedMsgCount: 1, CachedMsgMinOffset: 1}},
+		"unowned-queue: ": {1: {}},
+	} {
+		twoBrokers(t, "", func(f *fleet) {
+			f.a.CreateTopic("T", 2, 6)
+			f.a.SendN("T", 0, 9)
+			f.a.MustAck(f.a.PopN("T", 1, time.Hour)[0])
+			Elapse(time.Minute)
+			p, info := f.a.Dial(), &body.ConsumerRunningInfo{MQTable: map[body.MessageQueue]*body.ProcessQueueInfo{}}
+			for id, q := range held {
+				info.MQTable[f.a.Self.Queue("T", id)] = q
+			}
+			p.Serve = func(req *codec.Command) *codec.Command {
+				resp := codec.NewResponse(req, codec.RespSuccess, "")
+				resp.Body, _ = body.Encode(info)
+				return resp
+			}
+			p.Beat("c", Consumer(f, "g", 1, "T *"))
+			for id, q := range held {
+				p.Do(PullRequest("g", "T", int(id), codec.QueueOffset(q.CommitOffset), 0))
+			}
+			require.Equal(f, []string{want}, f.causes())
 		})
 	}
 }
