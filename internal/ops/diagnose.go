@@ -20,6 +20,7 @@ const (
 	NoMaster             Cause = "no-master"
 	Disabled             Cause = "disabled"
 	DamagedRecord        Cause = "damaged-record"
+	ArchiveUnreadable    Cause = "archive-unreadable"
 	NoConsumer           Cause = "no-consumer"
 	MissingTopic         Cause = "missing-topic"
 	FormerBrokerDown     Cause = "former-broker-down"
@@ -52,6 +53,8 @@ var explanations = map[Cause]struct{ summary, advice string }{
 	NoConsumer: {"No consumer is connected", "Start a consumer, or delete the group if it is no longer needed."},
 	DamagedRecord: {"A queue waits for a replica's copy of a damaged message",
 		"Start all replicas of that broker. If one is lost for good, give the message up with skipLostArchives=true."},
+	ArchiveUnreadable: {"A queue's next message is in an archive that cannot be read",
+		"Check the tier's storage, and look for the error in the broker's log. The consumers go on once it can be read."},
 	MissingTopic: {"The group subscribes to a topic that no broker has",
 		"Check the topic's name in the consumers, or create the topic."},
 	FormerBrokerDown: {"A queue of a static topic has moved, and its former broker is down",
@@ -179,6 +182,7 @@ func (s *Session) DiagnoseGroup(ctx context.Context, a *DiagnoseArgs) (*Diagnosi
 		d.add(MissingTopic, nil, "{0}", strings.Join(missing, ", "))
 	}
 	d.addStranded(former)
+	d.addUnavailable(s.unavailableQueues(ctx, d))
 	d.addExpiry(after)
 	return d, nil
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"skylark/codec"
+	"skylark/internal/shared/insight"
 )
 
 // downBrokers returns the names of the brokers that have queues of a group's topics, and that its lag leaves out. Those
@@ -75,6 +76,44 @@ func (d *Diagnosis) addOutage(cause Cause, queues []Progress, brokers []string) 
 		f := *d.add(cause, queues, "{0}", strings.Join(brokers, ", "))
 		d.Findings = slices.Insert(d.Findings[:len(d.Findings)-1], 0, f)
 	}
+}
+
+// unavailableQueues returns the queues that wait for an archive, on the brokers where a diagnosis blames the consumers.
+// It asks in a session of its own and ignores errors, since a tier may hang.
+func (s *Session) unavailableQueues(ctx context.Context, d *Diagnosis) (queues []Progress) {
+	blamed := map[string]bool{}
+	for _, f := range d.Findings {
+		for _, q := range f.Queues {
+			blamed[q.Broker] = blamed[q.Broker] || f.Cause == UnownedQueue || f.Cause == SlowConsumers || f.Cause == CatchingUp
+		}
+	}
+	readers, _ := s.Readers(ctx) // they have been looked up
+	probe, h := s.fork(), &insight.GroupHeader{Group: d.Group, Probe: new(true)}
+	asked := slices.DeleteFunc(readers, func(b Broker) bool { return !blamed[b.Name] })
+	views, _ := Gather(ctx, probe, Only(asked...), func(b Broker) (*insight.Group, error) {
+		return decodeInsight[*insight.Group](probe.Call(ctx, b, Request(codec.ReqInspectGroup, h)))
+	})
+	for _, r := range views {
+		for _, q := range r.Value.Queues {
+			if q.Unavailable {
+				queues = append(queues, progressOf(r.Broker.Name, q, false))
+			}
+		}
+	}
+	return queues
+}
+
+// addUnavailable replaces the findings that would blame the consumers for these queues.
+func (d *Diagnosis) addUnavailable(queues []Progress) {
+	if len(queues) == 0 {
+		return
+	}
+	waits := func(p Progress) bool {
+		return slices.ContainsFunc(queues, func(q Progress) bool { return q.key() == p.key() })
+	}
+	d.excuse(waits, UnownedQueue, SlowConsumers, CatchingUp)
+	q := queues[0]
+	d.add(ArchiveUnreadable, queues, "offset {0} of queue {1} of {2} on {3}", q.delivered, q.Queue, q.Topic, q.Broker)
 }
 
 // excuse takes queues out of the findings of some causes, and drops those that have none left.

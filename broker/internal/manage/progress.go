@@ -16,6 +16,7 @@ import (
 	"skylark/codec/body"
 	"skylark/internal/shared/compacted"
 	"skylark/internal/shared/insight"
+	"skylark/store"
 )
 
 // unacked is the result of pop.Service.Unacked.
@@ -271,6 +272,7 @@ func (svc *Service) InspectGroup(h *insight.GroupHeader) (*insight.Group, error)
 	expiry, keysLeft, open := svc.Expiries(), maxBlockedKeys, svc.Unacked(h.Group, h.From)
 	later := sync.OnceValue(func() unacked { return svc.Unacked(h.Group, h.From+1) })
 	var segments map[int32]*insight.Segment
+	probesLeft := maxProbes
 	svc.EachQueue(h.Group, open, func(q insight.Queue) {
 		if q.ID == 0 {
 			segments = insight.Segments(svc.o.Statics.Get(q.Topic))
@@ -281,6 +283,9 @@ func (svc *Service) InspectGroup(h *insight.GroupHeader) (*insight.Group, error)
 		q.Unreadable = !svc.readable(q.Topic) || isLite && !svc.readable(parent) ||
 			!q.Popped && svc.o.Groups.Forbidden(h.Group, q.Topic)
 		_, q.Damaged = svc.o.Store.AwaitedEntry(q.Topic, q.ID, q.Delivered)
+		if h.Probe != nil && *h.Probe && probesLeft > 0 && q.Delivered < q.End && svc.isArchived(q.Topic, q.ID, q.Delivered) {
+			q.Unavailable, probesLeft = svc.isUnavailable(q.Topic, q.ID, q.Delivered), probesLeft-1
+		}
 		key := pop.GroupQueue{Topic: q.Topic, Group: h.Group, QueueID: q.ID}
 		if q.Compacted > 0 && h.From > 0 {
 			q.CompactedLater = svc.goneFrom(key, h.From)
@@ -298,6 +303,23 @@ func (svc *Service) InspectGroup(h *insight.GroupHeader) (*insight.Group, error)
 		}
 	})
 	return g, nil
+}
+
+// maxProbes bounds the reads from archives for one response.
+const maxProbes = 32
+
+// isArchived reports whether a message of a queue has left the log.
+func (svc *Service) isArchived(topic string, id int32, at codec.QueueOffset) bool {
+	entries := svc.o.Store.QueueEntries(topic, id, at, 1)
+	return len(entries) == 0 || entries[0].PhyOffset < svc.o.Store.MinPhyOffset()
+}
+
+// isUnavailable reports whether a message is in an archive that cannot be read now. It may wait for the disk.
+func (svc *Service) isUnavailable(topic string, id int32, at codec.QueueOffset) bool {
+	var res store.GetResult
+	svc.o.Store.Get(&store.GetRequest{Topic: topic, QueueID: id, Offset: at, MaxMsgs: 1, AllowCold: true}, &res)
+	res.Messages.Release()
+	return res.Status == store.GetUnavailable
 }
 
 // inspectBroadcasters adds what keeps a broadcasting group from its messages.

@@ -1,6 +1,9 @@
 package operations_test
 
 import (
+	"errors"
+	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -9,6 +12,7 @@ import (
 	. "skylark/broker/internal/brokertest"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/testkit/errorfs"
 )
 
 func TestDiagnosisNamesWhatStopsABroadcastingGroup(t *testing.T) {
@@ -62,5 +66,43 @@ func TestDiagnosisKnowsThatAGroupNoLongerPops(t *testing.T) {
 			}
 			require.Equal(f, []string{want}, f.causes())
 		})
+	}
+}
+
+func TestDiagnosisNamesAnArchiveThatCannotBeRead(t *testing.T) {
+	for name, read := range map[string]func(*fleet) *codec.Command{
+		"pull": func(f *fleet) *codec.Command { return f.a.Do(PullRequest("g", "T", 0, 0, 0)) },
+		"pop":  func(f *fleet) *codec.Command { return f.a.PopAs("g", "T") },
+	} {
+		for _, restart := range []bool{false, true} {
+			t.Run(name, func(t *testing.T) {
+				twoBrokers(t, archiving, func(f *fleet) {
+					var down atomic.Bool
+					s := f.a.Setup
+					s.FS = errorfs.Wrap(s.FS, &errorfs.Rule{Ops: ^errorfs.Kind(0), Hook: func(op errorfs.Op) error {
+						if down.Load() && strings.HasPrefix(op.Path, "/tier") {
+							return errors.New("the tier is down")
+						}
+						return nil
+					}})
+					f.a.HangUpAndStop()
+					f.a = Start(f, s)
+					f.a.SendN("T", 0, 3)
+					f.a.Commit("g", "T", 0, 0)
+					f.a.RollAndExpire()
+					Elapse(3 * time.Minute)
+					if down.Store(true); restart {
+						f.a.HangUpAndStop()
+						f.a = Start(f, s)
+						Elapse(time.Second)
+					}
+					require.NotEqual(f, codec.RespSuccess, read(f).Code)
+					require.Equal(f, []string{"archive-unreadable: offset 0 of queue 0 of T on broker-a"}, f.findings())
+					down.Store(false)
+					Elapse(2 * time.Minute)
+					require.NotContains(f, f.findings()[0], "archive-unreadable")
+				})
+			})
+		}
 	}
 }

@@ -34,6 +34,8 @@ type GroupHeader struct {
 	From codec.QueueOffset `ext:"from"`
 	// ResetTo asks for Group.LiteReset. It is the timestamp of a reset.
 	ResetTo *int64 `ext:"resetTo"`
+	// Probe asks for Queue.Unavailable, which may take as long as a read from the tier.
+	Probe *bool `ext:"probe"`
 }
 
 // Group is the response to SKYLARK_INSPECT_GROUP.
@@ -128,6 +130,8 @@ type Queue struct {
 	// Damaged means that the message at Delivered waits for a replica's copy. It is only in the response to
 	// SKYLARK_INSPECT_GROUP.
 	Damaged bool `json:"damaged,omitempty"`
+	// Unavailable means that the message at Delivered is in an archive that cannot be read now. See GroupHeader.Probe.
+	Unavailable bool `json:"unavailable,omitempty"`
 	// Owner is the client id of the member that holds the queue's lock, or else pulled it last.
 	Owner   string `json:"owner,omitempty"`
 	Ordered bool   `json:"ordered,omitempty"`

@@ -414,6 +414,9 @@ export default {
     '请启动已宕机的副本。在 Controller 模式下，还请确认多数 Controller 正在运行。',
   'The group may not broadcast': '该消费组不允许广播消费',
   "Allow broadcasting in the group's settings, or run the members in clustering mode.": '请在消费组设置中允许广播消费，或让成员以集群模式运行。',
+  "A queue's next message is in an archive that cannot be read": '队列的下一条消息位于无法读取的归档中',
+  "Check the tier's storage, and look for the error in the broker's log. The consumers go on once it can be read.":
+    '请检查分层存储，并在 Broker 日志中查找错误。归档恢复可读后，消费者会继续消费。',
   'A queue of a static topic has moved, and its former broker is down': '静态主题的队列已迁移，而它原来所在的 Broker 已宕机',
   "Pull and ordered consumers wait for it, and other consumers get its messages later. The lag leaves those out. Start that broker. If it is lost for good, give up its messages: start an empty broker of that name, and run mqadmin updateStaticTopic -fr true with the present number of queues.":
     '拉取消费者和顺序消费者会等待它，其他消费者稍后才会收到其中的消息。堆积量不包含这些消息。请启动该 Broker。如果它已永久丢失，可以放弃其中的消息：' +
