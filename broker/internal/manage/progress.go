@@ -120,17 +120,25 @@ func (svc *Service) eachQueueOf(group, topic string, open unacked, ages bool, vi
 	}
 }
 
-// returning has the retry topics of the open pops of a group that broadcasts. Such a group has no lag in the popped topics,
-// so the pops of those count here. The pops of a retry topic add nothing, since they are its lag anyway.
+// returning has the retry topics of the open pops that are no lag in their own queues, and so count here: those of removed
+// queues, and all those of a group that broadcasts. The pops of a retry topic add nothing, since they are its lag anyway.
 func (svc *Service) returning(group string, open unacked) map[string]int64 {
-	if members := svc.o.Consumers.Get(group); members == nil || !members.Broadcasting() {
+	if len(open) == 0 {
 		return nil
 	}
-	counts := map[string]int64{}
+	members, counts := svc.o.Consumers.Get(group), map[string]int64{}
 	for _, name := range svc.o.Offsets.TopicsOf(group) {
+		first := int32(0)
+		if members == nil || !members.Broadcasting() {
+			t := svc.o.Topics.Get(name)
+			if t == nil || codec.IsLMQ(name) || codec.IsRetryTopic(name) || !svc.Subscribes(group, name) {
+				continue
+			}
+			first = t.Config.ReadQueueNums
+		}
 		for _, id := range svc.o.Store.Queues(name) {
 			switch u := open[pop.GroupQueue{Topic: name, Group: group, QueueID: id}]; {
-			case u.Count == 0 || u.Ordered || u.ByKey != nil: // an ordered pop makes no retry
+			case id < first || u.Count == 0 || u.Ordered || u.ByKey != nil: // an ordered pop makes no retry
 			case codec.IsRetryTopic(name):
 				counts[name] = max(counts[name], 0)
 			default:

@@ -149,3 +149,17 @@ func TestEachCountOfLagCoversATopicThatWasMadeAgain(t *testing.T) {
 		f.requireLag(2)
 	})
 }
+
+func TestOpenPopsOfARemovedQueueAreLag(t *testing.T) {
+	twoBrokers(t, "", func(f *fleet) {
+		f.a.CreateTopic("T", 2, 6)
+		f.a.SendN("T", 1, 3)
+		popped, _ := PopAnswer(f.T, f.a.Do(PopRequest("T", 1, 3, time.Minute, 0, nil)))
+		f.a.MustAck(popped[0])
+		f.a.CreateTopic("T", 1, 6)
+		require.EqualValues(f, 2, f.a.LagOf("g"))
+		Elapse(2 * time.Minute)
+		require.EqualValues(f, 2, f.a.LagOf("g"))
+		require.Len(f, f.a.PopN("T", 2, time.Minute), 2)
+	})
+}
