@@ -2,9 +2,9 @@ package dedup
 
 import (
 	"errors"
-	"slices"
 	"strconv"
 
+	"skylark/broker/internal/waiting"
 	"skylark/codec"
 	"skylark/store"
 )
@@ -57,14 +57,11 @@ func (ws *Windows) Rebuild(s *store.MessageStore, logFileSize, now int64) (r Reb
 	return r, nil
 }
 
-// waitingTopics are where messages wait for their time or their commit.
-var waitingTopics = []string{codec.ScheduleTopic, codec.TimerTopic, codec.HalfTopic}
-
 // begin is the first place in the log of a message that was stored at or after a time, in ms, and may have a window.
 func (ws *Windows) begin(s *store.MessageStore, since int64, end codec.PhyOffset) codec.PhyOffset {
 	from := min(end, s.DispatchedWhere()) // the queues lack what is not confirmed yet
-	for _, topic := range append(s.Topics(), waitingTopics...) {
-		if !ws.wanted(topic) && !isWaiting(topic) {
+	for _, topic := range append(s.Topics(), waiting.Topics...) {
+		if !ws.wanted(topic) && !waiting.In(topic) {
 			continue
 		}
 		for _, q := range s.Queues(topic) {
@@ -77,8 +74,6 @@ func (ws *Windows) begin(s *store.MessageStore, since int64, end codec.PhyOffset
 	return max(from, s.MinPhyOffset())
 }
 
-func isWaiting(topic string) bool { return slices.Contains(waitingTopics, topic) }
-
 // remember enters a record of the log.
 func (ws *Windows) remember(s *store.MessageStore, rec *codec.Record, since int64) bool {
 	if rec.StoreTimestamp < since {
@@ -87,7 +82,7 @@ func (ws *Windows) remember(s *store.MessageStore, rec *codec.Record, since int6
 	topic := string(rec.Topic)
 	f := Found{PhyOffset: rec.PhyOffset, End: rec.PhyOffset + codec.PhyOffset(rec.TotalSize), QueueOffset: rec.QueueOffset,
 		QueueID: rec.QueueID, Half: topic == codec.HalfTopic}
-	if isWaiting(topic) {
+	if waiting.In(topic) {
 		real, _ := rec.Property(codec.PropRealTopic)
 		id, _ := rec.Property(codec.PropRealQueueID)
 		n, err := strconv.ParseInt(string(id), 10, 32)
