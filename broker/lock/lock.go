@@ -145,6 +145,8 @@ func (m *RebalanceLockManager) Lock(r Request) (held []body.MessageQueue) {
 			h.clientID, h.pause = r.ClientID, 0
 			h.waiting = slices.DeleteFunc(h.waiting, func(w waiter) bool { return w.clientID == r.ClientID })
 			m.changes++
+		} else if m.expired(h, now) { // Persist may have left it out
+			m.changes++
 		}
 		h.conn, h.renewed = r.Conn, now
 		held = append(held, q)

@@ -249,3 +249,21 @@ func TestLocksSurviveRestart(t *testing.T) {
 			m.Owner("g", q(2)[0]), m.Owner("h", q(0)[0])})
 	})
 }
+
+// The file leaves an expired lock out, so its renewal is a change.
+func TestLateRenewalIsSaved(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := Options{Clock: clock.System, Log: slog.Default(), MaxLive: MaxLiveTime, FS: vfs.NewMem(), File: "queueLocks.json"}
+		m := table{New(o)}
+		m.lock("g", "a", queues(0))
+		time.Sleep(MaxLiveTime + time.Second)
+		m.lock("g", "b", queues(1))
+		require.NoError(t, m.Persist())
+		m.lock("g", "a", queues(0))
+		require.NoError(t, m.Close())
+
+		m = table{New(o)}
+		require.NoError(t, m.Load())
+		require.Equal(t, "a", m.Owner("g", queues(0)[0]))
+	})
+}
