@@ -115,16 +115,32 @@ func parseLock(r *rpc.Request, req *lock.Request) bool {
 	return true
 }
 
+// locks serves on the event loop, which keeps the order of a connection: a client asks for a queue again without awaiting
+// its unlock. Workers get the requests for many queues, and those that must go to the source of a mirror.
+func (p *clientProcessor) locks(o *Options, serve func(*rpc.Request, *lock.Request) response) reqtable.Handler {
+	h := onLoopIf(handle(parseLock, progress(o, serve)), func(*rpc.Request, *lock.Request) bool { return !p.mirrors.Refers() })
+	h.MaxLoopBytes = 2048
+	return h
+}
+
+// shareLocks does not wait on the event loop, even if a mirror has just begun to route.
+func (p *clientProcessor) shareLocks(r *rpc.Request, req *lock.Request) ([]body.MessageQueue, error) {
+	if r.OnLoop() {
+		return req.Queues, nil
+	}
+	return p.mirrors.ShareLocks(r.Cmd.Code, req)
+}
+
 func (p *clientProcessor) lock(r *rpc.Request, req *lock.Request) response {
 	var err error
-	if req.Queues, err = p.mirrors.ShareLocks(r.Cmd.Code, req); err != nil {
+	if req.Queues, err = p.shareLocks(r, req); err != nil {
 		return result(err)
 	}
 	return jsonBody(&body.LockBatchResponseBody{LockOKMQSet: p.clients.Lock(r.Conn(), *req)})
 }
 
 func (p *clientProcessor) unlock(r *rpc.Request, req *lock.Request) response {
-	_, _ = p.mirrors.ShareLocks(r.Cmd.Code, req) // after an error, the lock there expires
+	_, _ = p.shareLocks(r, req) // after an error, the lock there expires
 	p.clients.Unlock(r.Conn(), *req)
 	return response{}
 }

@@ -93,8 +93,8 @@ func addClientRows(t *reqtable.Table, p *pools, o *Options) {
 	addShared(t, codec.ReqUnregisterClient, p.clientManage, withHeader(client.unregister))
 	addShared(t, codec.ReqCheckClientConfig, p.clientManage, handle(parseClientBody, client.checkConfig))
 	addShared(t, codec.ReqGetConsumerListByGroup, p.consumerManage, withHeader(client.consumerIDs))
-	addShared(t, codec.ReqLockBatchMQ, p.admin, handle(parseLock, progress(o, client.lock)))
-	addShared(t, codec.ReqUnlockBatchMQ, p.admin, handle(parseLock, progress(o, client.unlock)))
+	addShared(t, codec.ReqLockBatchMQ, p.admin, client.locks(o, client.lock)).OnLoop = true
+	addShared(t, codec.ReqUnlockBatchMQ, p.admin, client.locks(o, client.unlock)).OnLoop = true
 	addShared(t, codec.ReqGetConsumerConnectionList, p.admin, withHeader(client.consumers))
 	t.Add(codec.ReqGetProducerConnectionList, p.admin, reqtable.Cluster, reqtable.Get, withHeader(client.producers))
 	t.Add(codec.ReqGetAllProducerInfo, p.admin, reqtable.Cluster, reqtable.Get, shows(client.clients.AllProducers))

@@ -169,3 +169,21 @@ func TestGhosts(t *testing.T) {
 		require.Equal(t, "1", b.RuntimeInfo()["consumerClientIdTwiceTotal"], "said once")
 	})
 }
+
+func lockRequest(t *testing.T, code int, clientID string, queues ...body.MessageQueue) *codec.Command {
+	data, err := body.Encode(&body.LockBatchRequestBody{ConsumerGroup: "G", ClientID: clientID, MQSet: queues})
+	require.NoError(t, err)
+	return Request(code, nil, data)
+}
+
+// After a reset, Java's consumer gives its queue up one-way and at once asks for it again.
+func TestUnlockDoesNotUndoTheNextLock(t *testing.T) {
+	b := StartBroker(t, "")
+	q := b.Self.Queue("T", 0)
+	unlock, lock := lockRequest(t, codec.ReqUnlockBatchMQ, "c1", q), lockRequest(t, codec.ReqLockBatchMQ, "c1", q)
+	for i := range 2000 {
+		require.NoError(t, b.Oneway(unlock.Clone()))
+		Permitted(t, b.Do(lock.Clone()))
+		require.Empty(t, b.Lock("G", "c2", q), "round %d", i)
+	}
+}
