@@ -54,9 +54,16 @@ func (svc *Service) releaseLocks(c reactor.Conn) {
 	}))
 }
 
+// expiresLocks is false on an elected slave. A lock that it removed would be restored from the log, and begin anew.
+func (svc *Service) expiresLocks() bool {
+	return !svc.o.Config.Broker().EnableControllerMode || !svc.o.Self.IsSlave()
+}
+
 // stepLocks expires contested locks, reminds their owners and saves the table.
 func (svc *Service) stepLocks() {
-	svc.tellToRebalance(svc.o.Locks.Step())
+	if svc.expiresLocks() {
+		svc.tellToRebalance(svc.o.Locks.Step())
+	}
 	if err := svc.o.Locks.Persist(); err != nil {
 		svc.o.Log.Error("queue locks not written", "error", err)
 	}

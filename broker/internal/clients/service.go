@@ -110,7 +110,9 @@ func (svc *Service) housekeeping() {
 		svc.forget(c)
 	}
 	svc.members.ExpireCompensated(svc.o.Config.Broker().SubscriptionExpiredTimeout)
-	svc.o.Locks.Sweep()
+	if svc.expiresLocks() {
+		svc.o.Locks.Sweep()
+	}
 }
 
 // LiveProducers returns the members of a producer group whose connections are open.

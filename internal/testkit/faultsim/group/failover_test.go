@@ -592,6 +592,20 @@ func TestDeletionThatItsMasterDidNotFinishLeavesNothing(t *testing.T) {
 	})
 }
 
+// The holder dies, and later the master. The lock runs out while the others cannot elect a new one.
+func TestLockExpiresWhileThereIsNoMaster(t *testing.T) {
+	scenario(t, majority, func(r *rig, master *machine) {
+		r.must(master, lockQueue(codec.ReqLockBatchMQ, consumers, "holder", queue))
+		elapse(50 * time.Second)
+		master.kill()
+		r.isolate(r.others(master)[0])
+		elapse(25 * time.Second)
+		if !granted(r.must(r.failOver(master), lockQueue(codec.ReqLockBatchMQ, consumers, "next", queue))) {
+			r.failf("lock stuck: it has begun anew without a renewal")
+		}
+	})
+}
+
 func TestLockOfAClientThatHasLeftStaysFree(t *testing.T) {
 	scenario(t, majority+"queueLockReleaseOnClose=true\n", func(r *rig, master *machine) {
 		r.must(master, lockQueue(codec.ReqLockBatchMQ, consumers, "holder", queue))
