@@ -170,7 +170,7 @@ func (l *Log) take(p codec.PhyOffset) error {
 	if follows && !l.stale {
 		l.report(l.applyToTables(b))
 	} else if follows {
-		l.report(l.retryTables())
+		l.report(errors.Join(l.retryTables(), l.renewLocks(b)))
 	}
 	return nil
 }
@@ -188,6 +188,9 @@ func (l *Log) applyToTables(b *batch) (err error) {
 	l.stale = l.stale || err != nil
 	return err
 }
+
+// renewLocks follows a comparison with the image, which cannot see a renewal: that leaves the holder as it is.
+func (l *Log) renewLocks(b *batch) error { return l.tables[Locks].Apply(b[Locks]) }
 
 // retryTables sets the tables to the image if they may differ from it.
 func (l *Log) retryTables() error {
@@ -279,7 +282,7 @@ func (l *Log) applyTail() error {
 			b, isSnapshot, _ := parts.add(rec.Body) // take reports a record that cannot be read
 			switch ends := b.take(queueEnds); {
 			case b != nil && isSnapshot:
-				err = errors.Join(l.restore(b), l.startQueues(ends, p))
+				err = errors.Join(l.restore(b), l.renewLocks(b), l.startQueues(ends, p))
 			case b != nil:
 				err = l.applyToTables(b)
 			}

@@ -232,3 +232,27 @@ func TestSlaveThatMissedExpiredRecordsGetsASnapshot(t *testing.T) {
 		r.expect(late, offsetKey(consumers, queue), "70")
 	})
 }
+
+// The slave knows the holder, but the renewals since are in log files that have expired.
+func TestSnapshotRenewsTheLocksOfASlave(t *testing.T) {
+	scenario(t, majority+expiring, func(r *rig, master *machine) {
+		renew := lockQueue(codec.ReqLockBatchMQ, consumers, "holder", queue)
+		late := r.others(r.awaitSync())[0]
+		r.must(master, renew)
+		elapse(time.Second)
+		late.pause()
+		r.isolate(late)
+		for range 3 {
+			elapse(20 * time.Second)
+			r.must(master, renew)
+		}
+		renewed := time.Now()
+		r.expireLog(master)
+		r.net.heal()
+		late.resume()
+		r.makeMaster(late)
+		if granted(r.must(late, lockQueue(codec.ReqLockBatchMQ, consumers, "rival", queue))) {
+			r.failf("two holders: a rival has got the queue %v after its renewal", time.Since(renewed))
+		}
+	})
+}
