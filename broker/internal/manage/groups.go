@@ -23,7 +23,7 @@ func (svc *Service) UpdateGroups(list ...*body.SubscriptionGroupConfig) error {
 
 func (svc *Service) pushGroups() { svc.o.Cluster.PushGroups(svc.o.Durable.Replicated()) }
 
-// DeleteGroup removes a group with its filters and locks, and optionally its offsets.
+// DeleteGroup removes a group with its filters, and optionally its offsets. Its locks stay, since their holders go on.
 func (svc *Service) DeleteGroup(name string, withOffsets bool) (err error) {
 	if _, err := svc.o.Groups.Delete(name); err != nil {
 		return refusal.Newf(codec.RespSystemError, "%v", err)
@@ -54,7 +54,6 @@ func (svc *Service) DeleteGroup(name string, withOffsets bool) (err error) {
 	svc.o.Stale.Save()
 	svc.history.Forget(history.Key{Group: name})
 	svc.o.Filters.DeleteGroup(name)
-	svc.o.Locks.DeleteGroup(name)
 	return err
 }
 
