@@ -229,7 +229,7 @@ func (b *Broker) buildServices(h inside.Hooks, crashed bool) error {
 		Offsets: b.offsets, Consumers: b.clients.Consumers(), Subscriptions: b.subscriptions, Clients: b.clients,
 		Delivery: b.delivery, Retries: b.retries, Escape: b.escape, Lite: b.lite, Durable: b.durable, PassedOver: b.passedOver,
 		Moved:   func() bool { return b.admit.Enter(codec.ReqPopMessage) != nil },
-		Crashed: b.state.origin.Crashed, OwedFrom: b.newQueues.OwedFrom, StaticQueues: b.staticQueues,
+		Crashed: b.state.origin.Crashed, OwedFrom: b.newQueues.OwedFrom, StaticQueues: b.staticQueues, Locks: b.locks,
 		HasReplicas: func() bool { return b.state.Logging() }})
 	if err := b.buildCluster(h, crashed); err != nil {
 		return err

@@ -22,7 +22,8 @@
 // # Order
 //
 // An orderly pop locks its queue (order.go), or with the group attribute order.scope=key only the keys of its messages
-// (keyed.go). In both cases the group's offset stays at the oldest unfinished message.
+// (keyed.go). In both cases the group's offset stays at the oldest unfinished message. Neither
+// shares a queue with an orderly puller (locks.go).
 //
 // # Clock steps
 //

@@ -183,6 +183,14 @@ func (t *orderTable) blocked(attemptID string, k queueKey, invisible int64) bool
 	return o.blockedUntil(t.now()) > 0
 }
 
+// isOpen reports whether messages of a queue are being consumed.
+func (t *orderTable) isOpen(k queueKey) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	o := t.table[k]
+	return o != nil && o.blockedUntil(t.now()) > 0
+}
+
 func (t *orderTable) clear(k queueKey) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -245,6 +245,13 @@ func (s *Service) popQueue(resp *Response, set *Settings, topic string, queueID 
 	}
 	q := s.lockQueue(key)
 	defer q.mu.Unlock()
+	if req.Order && req.Lite == nil {
+		q.ordering.Store(true)
+		defer q.ordering.Store(false)
+		if s.awaitsUnlock(q) {
+			return
+		}
+	}
 	s.advance(q)
 	at := s.position(q, req, set)
 	end := s.o.Store.MaxOffset(topic, queueID)

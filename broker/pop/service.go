@@ -100,6 +100,8 @@ type Options struct {
 	RetryLimit func(group string) (int32, bool)
 	// OrdersByKey reports whether a group's orderly pops keep the order within each key only. nil = never.
 	OrdersByKey func(group string) bool
+	// Locked reports whether a puller of the group has locked a queue. nil = never.
+	Locked func(GroupQueue) bool
 	// MakeTopic makes a retry or dead letter topic with one queue, unless there is one.
 	MakeTopic func(name string) error
 	// GrowTopic gives a retry topic at least so many queues. It may be nil unless Settings.SeparateRetryQueues is set.

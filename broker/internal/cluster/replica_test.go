@@ -117,7 +117,8 @@ func openReplica(t *testing.T, e *servicetest.Env, registrar *registry.Registrar
 	require.NoError(t, err)
 	require.NoError(t, horizons.Attach(e.Store))
 	log, watched := openState(t, e), &parts{Service: e.Delivery}
-	pops := receive.New(receive.Options{Config: e.Config, FS: e.FS, Clock: e.Clock, Log: e.Log, BaseLog: e.Log,
+	pops := receive.New(receive.Options{Locks: e.Locks,
+		Config: e.Config, FS: e.FS, Clock: e.Clock, Log: e.Log, BaseLog: e.Log,
 		Self: e.Self, Tasks: e.Tasks, Store: e.Store, Topics: e.Topics, Groups: e.Groups, Offsets: e.Offsets,
 		Durable: e.Durable, Delivery: e.Delivery, Escape: &escape.Bridge{}, HasReplicas: log.Logging,
 		Consumers: e.Clients.Consumers()})

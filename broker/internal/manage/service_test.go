@@ -34,7 +34,8 @@ func (p *peers) register(changed []*topic.Topic) {
 func newService(t *testing.T, e *servicetest.Env) (*Service, *peers) {
 	p, parked := &peers{}, hold.New(hold.Options{Clock: e.Clock, MaxOffset: e.Store.MaxOffset})
 	t.Cleanup(parked.Close)
-	pops := receive.New(receive.Options{Config: e.Config, FS: e.FS, Clock: e.Clock, Log: e.Log, BaseLog: e.Log,
+	pops := receive.New(receive.Options{Locks: e.Locks,
+		Config: e.Config, FS: e.FS, Clock: e.Clock, Log: e.Log, BaseLog: e.Log,
 		Self: e.Self, Tasks: e.Tasks, InFlight: e.InFlight, Readers: e.Readers, Store: e.Store, Stats: e.Stats,
 		Topics: e.Topics, Groups: e.Groups, Offsets: e.Offsets, Consumers: e.Clients.Consumers(),
 		Subscriptions: e.Subscriptions, Clients: e.Clients, Delivery: e.Delivery, Retries: e.Retries,

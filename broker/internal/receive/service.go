@@ -22,6 +22,7 @@ import (
 	"skylark/broker/internal/retries"
 	"skylark/broker/internal/static"
 	"skylark/broker/internal/tasks"
+	"skylark/broker/lock"
 	"skylark/broker/offset"
 	"skylark/broker/pop"
 	"skylark/broker/stats"
@@ -50,6 +51,7 @@ type Options struct {
 	Topics        *topic.Manager
 	Groups        *group.Manager
 	Offsets       *offset.Manager
+	Locks         *lock.RebalanceLockManager
 	Consumers     *conn.ConsumerManager
 	Subscriptions *conn.SubscriptionCache
 	Clients       interface {
@@ -119,6 +121,7 @@ func New(o Options) *Service {
 		Stored: svc.countStored, Forward: svc.o.Delivery.Forward, DeletedBefore: svc.o.Store.DeletedBefore,
 		RetryFilter: svc.o.Retries.Extend, OldestWaiting: svc.oldestWaiting, Freed: o.Lite.Wake, Count: svc.countEvent,
 		OrdersByKey: svc.ordersByKey, Confirm: svc.confirmCopies,
+		Locked:  func(q pop.GroupQueue) bool { return o.Locks.Owner(q.Group, o.Self.Queue(q.Topic, q.QueueID)) != "" },
 		HadName: func(name string) bool { return o.Topics.Get(codec.SyncBrokerMemberTopic(name)) != nil },
 		Crashed: o.Crashed, ConfirmsState: func() bool { return o.Durable.Replicated() && o.HasReplicas() },
 		HasReplicas: o.HasReplicas, GrowTopic: o.Topics.GrowPopRetry, StoredQueues: o.Store.Queues, FlushLog: svc.FlushLog})

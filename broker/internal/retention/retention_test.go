@@ -12,7 +12,8 @@ import (
 )
 
 func newService(t *testing.T, e *servicetest.Env) *Service {
-	pops := receive.New(receive.Options{Config: e.Config, FS: e.FS, Clock: e.Clock, BaseLog: e.Log, Self: e.Self,
+	pops := receive.New(receive.Options{Locks: e.Locks,
+		Config: e.Config, FS: e.FS, Clock: e.Clock, BaseLog: e.Log, Self: e.Self,
 		Store: e.Store, Offsets: e.Offsets, Durable: e.Durable, Delivery: e.Delivery, Escape: &escape.Bridge{}}).Engine()
 	pops.StandBy()
 	t.Cleanup(pops.Close)

@@ -1,0 +1,88 @@
+package pop_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	. "skylark/broker/internal/brokertest"
+	"skylark/broker/lock"
+	"skylark/codec"
+)
+
+// During a deploy, a group has both orderly remoting consumers and gRPC consumers.
+func withBothOrderlyKinds(t *testing.T, f func(*testing.T, *Instance)) {
+	for _, scope := range []string{"queue", "key"} {
+		t.Run(scope, func(t *testing.T) {
+			withOrderByKey(t, "", func(t *testing.T, b *Instance) {
+				b.SetOrderScope(scope)
+				b.SendKeyed("a:a1", "a:a2")
+				f(t, b)
+			})
+		})
+	}
+}
+
+func TestOrderedPopLeavesALockedQueueAlone(t *testing.T) {
+	withBothOrderlyKinds(t, func(t *testing.T, b *Instance) {
+		q := b.Self.Queue("T", 0)
+		require.NotEmpty(t, b.Lock("g", "puller", q))
+		expectOrdered(b, 32)
+		b = b.Restart()
+		expectOrdered(b, 32)
+		require.NotEmpty(t, b.Lock("g", "puller", q), "the pops have not disturbed the renewal")
+		Elapse(lock.MaxLiveTime)
+		expectOrdered(b, 32, "a1", "a2")
+	})
+}
+
+func TestUnlockWakesWhoWaitsToPop(t *testing.T) {
+	const wait = 10 * time.Second
+	for name, finds := range map[string]func(*Instance) bool{
+		"pop": func(b *Instance) bool {
+			got, _ := PopAnswer(b.T, b.Do(PopRequest("T", -1, 32, time.Hour, wait, InOrder)))
+			return len(got) == 2
+		},
+		"notification": func(b *Instance) bool {
+			return b.MustCall(codec.ReqNotification, &codec.NotificationRequestHeader{ConsumerGroup: "g", Topic: "T", QueueID: -1,
+				Order: true, PollTime: wait.Milliseconds(), BornTime: time.Now().UnixMilli()}, nil).Get("hasMsg") == "true"
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withBothOrderlyKinds(t, func(t *testing.T, b *Instance) {
+				q, began := b.Self.Queue("T", 0), time.Now()
+				b.Lock("g", "puller", q)
+				time.AfterFunc(3*time.Second, func() { b.Unlock("g", "puller", q) })
+				require.True(t, finds(b))
+				require.WithinRange(t, time.Now(), began.Add(3*time.Second), began.Add(4*time.Second))
+			})
+		})
+	}
+}
+
+func TestQueueWithAnOpenOrderedDeliveryCannotBeLocked(t *testing.T) {
+	withBothOrderlyKinds(t, func(t *testing.T, b *Instance) {
+		q, open := b.Self.Queue("T", 0), expectOrdered(b, 1, "a1")
+		require.Empty(t, b.Lock("g", "puller", q))
+		require.NotEmpty(t, b.Lock("other", "puller", q))
+		b = b.Restart()
+		require.Empty(t, b.Lock("g", "puller", q))
+		ackEach(b, open)
+		b.Change(expectOrdered(b, 1, "a2")[0], time.Minute)
+		require.Empty(t, b.Lock("g", "puller", q))
+		Elapse(time.Minute)
+		require.NotEmpty(t, b.Lock("g", "puller", q), "its consumer has gone")
+		expectOrdered(b, 32)
+	})
+}
+
+// Its consumers go on until their next renewal, and may create the group again.
+func TestDeletedGroupKeepsItsLocks(t *testing.T) {
+	withOrderByKey(t, "", func(t *testing.T, b *Instance) {
+		q := b.Self.Queue("T", 0)
+		b.Lock("g", "first", q)
+		require.NoError(t, b.Manage.DeleteGroup("g", true))
+		require.Empty(t, b.Lock("g", "second", q))
+	})
+}
