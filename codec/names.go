@@ -1,6 +1,9 @@
 package codec
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
 // System topics (Java TopicValidator).
 const (
@@ -293,6 +296,12 @@ func IsSystemTopic(topic string) bool {
 	}
 	return strings.HasPrefix(topic, SystemTopicPrefix)
 }
+
+// WaitingTopics lists the topics in which messages wait for their time or their commit.
+func WaitingTopics() []string { return []string{ScheduleTopic, TimerTopic, HalfTopic} }
+
+// IsWaitingTopic tells whether topic is one of WaitingTopics.
+func IsWaitingTopic(topic string) bool { return slices.Contains(WaitingTopics(), topic) }
 
 // IsReplicationTopic tells whether topic carries replicated state. Nobody may create, delete, read or write it.
 func IsReplicationTopic(topic string) bool {

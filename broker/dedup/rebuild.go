@@ -4,7 +4,6 @@ import (
 	"errors"
 	"strconv"
 
-	"skylark/broker/internal/waiting"
 	"skylark/codec"
 	"skylark/store"
 )
@@ -60,8 +59,8 @@ func (ws *Windows) Rebuild(s *store.MessageStore, logFileSize, now int64) (r Reb
 // begin is the first place in the log of a message that was stored at or after a time, in ms, and may have a window.
 func (ws *Windows) begin(s *store.MessageStore, since int64, end codec.PhyOffset) codec.PhyOffset {
 	from := min(end, s.DispatchedWhere()) // the queues lack what is not confirmed yet
-	for _, topic := range append(s.Topics(), waiting.Topics...) {
-		if !ws.wanted(topic) && !waiting.In(topic) {
+	for _, topic := range append(s.Topics(), codec.WaitingTopics()...) {
+		if !ws.wanted(topic) && !codec.IsWaitingTopic(topic) {
 			continue
 		}
 		for _, q := range s.Queues(topic) {
@@ -82,7 +81,7 @@ func (ws *Windows) remember(s *store.MessageStore, rec *codec.Record, since int6
 	topic := string(rec.Topic)
 	f := Found{PhyOffset: rec.PhyOffset, End: rec.PhyOffset + codec.PhyOffset(rec.TotalSize), QueueOffset: rec.QueueOffset,
 		QueueID: rec.QueueID, Half: topic == codec.HalfTopic}
-	if waiting.In(topic) {
+	if codec.IsWaitingTopic(topic) {
 		real, _ := rec.Property(codec.PropRealTopic)
 		id, _ := rec.Property(codec.PropRealQueueID)
 		n, err := strconv.ParseInt(string(id), 10, 32)

@@ -63,8 +63,7 @@ func (svc *Service) CountPut(t *topic.Topic, m *codec.Message, put *store.PutRes
 
 // HoldingTopic returns the system topic in which m waits, or "" if m is stored in its own topic.
 func HoldingTopic(m *codec.Message) string {
-	switch m.Topic {
-	case codec.ScheduleTopic, codec.TimerTopic, codec.HalfTopic:
+	if codec.IsWaitingTopic(m.Topic) {
 		return m.Topic
 	}
 	return ""

@@ -7,7 +7,6 @@ import (
 
 	"skylark/broker/internal/refusal"
 	"skylark/broker/internal/tasks"
-	"skylark/broker/internal/waiting"
 	"skylark/codec"
 	"skylark/store"
 )
@@ -66,11 +65,11 @@ func (svc *Service) QueryMessages(h *codec.QueryMessageRequestHeader, uniqueKey 
 // waitedForDeletedTopic reports whether a record is a delayed, timer or half message whose topic was deleted since.
 func (svc *Service) waitedForDeletedTopic(raw []byte) bool {
 	rec, err := codec.ParseRecord(raw, false)
-	if err != nil || !waiting.In(string(rec.Topic)) && string(rec.Topic) != codec.TransCheckMaxTimeTopic {
-		return false
+	if in := string(rec.Topic); codec.IsWaitingTopic(in) || in == codec.TransCheckMaxTimeTopic {
+		topic, _ := rec.Property(codec.PropRealTopic)
+		return err == nil && rec.PhyOffset < svc.o.Store.DeletedBefore(string(topic))
 	}
-	topic, _ := rec.Property(codec.PropRealTopic)
-	return rec.PhyOffset < svc.o.Store.DeletedBefore(string(topic))
+	return false
 }
 
 // Message returns the record at a log offset, unless it is a state record, or hidden and hiddenToo is not set.

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"skylark/broker/internal/waiting"
 	"skylark/codec"
 	"skylark/internal/shared/insight"
 	"skylark/internal/wording"
@@ -31,7 +30,7 @@ func warning(ids wording.Table, name string, refusal error) string {
 
 // blindSpots warns of waiting messages in topics that the source does not list.
 func (s *source) blindSpots(ids wording.Table, c *catalog) (warnings []string) {
-	for _, name := range waiting.Topics {
+	for _, name := range codec.WaitingTopics() {
 		if c.topics[name] == nil && (name != codec.TimerTopic || s.hasPop(c)) {
 			warnings = append(warnings, warning(ids, name, wording.Errorf("it shows no topic %s", name)))
 		}

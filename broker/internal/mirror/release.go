@@ -99,7 +99,7 @@ func (r *runner) release(topics map[string]bool) error {
 		return err
 	}
 	r.dropAdopted(w, false)
-	for _, topic := range waiting.Topics {
+	for _, topic := range codec.WaitingTopics() {
 		if err := r.releaseFrom(w, topic); err != nil {
 			return err
 		}

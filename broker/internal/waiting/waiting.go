@@ -6,18 +6,11 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"slices"
 	"strconv"
 
 	"skylark/codec"
 	"skylark/store"
 )
-
-// Topics are where messages wait for their time or their commit.
-var Topics = []string{codec.ScheduleTopic, codec.TimerTopic, codec.HalfTopic}
-
-// In reports whether messages wait in a topic.
-func In(topic string) bool { return slices.Contains(Topics, topic) }
 
 // Store has the queues.
 type Store interface {
