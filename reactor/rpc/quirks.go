@@ -46,7 +46,7 @@ func (q quirk) adapt(resp *codec.Command) *codec.Command {
 	switch resp.Code {
 	case codec.RespQueryNotFound:
 		return resp
-	case codec.RespNoPermission, codec.RespInvalidParameter, codec.RespVersionNotSupported:
+	case codec.RespInvalidParameter, codec.RespVersionNotSupported:
 		return resp // these last, and also stop the client's query of the members or of the queue's end
 	}
 	unknown := *resp

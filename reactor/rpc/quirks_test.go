@@ -60,11 +60,11 @@ func TestRefusedOffsetQuery(t *testing.T) {
 	f(java4, codec.RespSystemBusy, true)
 	f(java4, codec.RespServiceNotAvailable, true)
 	f(java4, codec.RespNotLeaderForQueue, true)
+	f(java4, codec.RespNoPermission, true)
 	f(requestOf(query, codec.LanguageJava, codec.Version349), codec.RespSystemBusy, true)
 
 	f(java4, codec.RespSuccess, false)
 	f(java4, codec.RespQueryNotFound, false)
-	f(java4, codec.RespNoPermission, false)
 	f(java4, codec.RespInvalidParameter, false)
 	f(java4, codec.RespVersionNotSupported, false)
 	f(requestOf(query, codec.LanguageJava, codec.Version500), codec.RespSystemBusy, false)
