@@ -248,7 +248,7 @@ func (b *Broker) buildServices(h inside.Hooks, crashed bool) error {
 		Filters: b.filters, Modes: b.modes, Consumers: b.clients.Consumers(), Subscriptions: b.subscriptions, Stale: b.stale,
 		Cold: b.cold, Clients: b.clients, Delivery: b.delivery, Retries: b.retries, Route: b.registrar.Route,
 		Cluster: b.cluster, Statics: b.statics, StaticQueues: b.staticQueues, PassedOver: b.passedOver, Pop: b.receive.Engine(),
-		Resets: b.resets, Roster: b.roster, OwedFrom: b.newQueues.OwedFrom,
+		Resets: b.resets, Roster: b.roster, OwedFrom: b.newQueues.OwedFrom, MayOwe: b.newQueues.MayOwe,
 		Refers: b.mirrors.Refers, HasReplicas: func() bool { return b.state.Logging() || b.cluster.ExpectsReplica() },
 	})
 	b.retention = retention.New(retention.Options{
@@ -362,6 +362,7 @@ func (b *Broker) buildRemoting(h inside.Hooks) {
 		Consume: b.consume, Receive: b.receive, Manage: b.manage, Cluster: b.cluster, Server: b.server,
 		Settings: b.remoteSettings(), Statics: b.statics, StaticQueues: b.staticQueues, Mirrors: b.mirrors, Passes: b.passes,
 		Interceptors: h.Interceptors, Access: b.access, Admit: b.admit, PageCacheBusy: h.PageCacheBusy, Retire: b.retire,
+		Denied: b.newQueues.Denied,
 	})
 }
 

@@ -58,7 +58,7 @@ func (q *Pull) commitStart() bool {
 		h.QueueOffset > o.Store.MaxOffset(topic, h.QueueID) {
 		return true
 	}
-	if !q.MayWait && o.Stale.Awaits(stale.Subscriber{Group: group, Topic: topic}) {
+	if !q.MayWait && o.MayOwe(group, topic) {
 		clients.NoteNoOffset(q.Conn, group, topic, id) // for the next run of this pull
 		return false
 	}

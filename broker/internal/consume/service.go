@@ -40,7 +40,8 @@ import (
 type Options struct {
 	// Refers, if not nil, reports whether consumers may hold messages from the source of a mirror.
 	Refers func() bool
-	// OwedFrom is that of newqueues.Service.
+	// MayOwe and OwedFrom are those of newqueues.Service.
+	MayOwe   func(group, topic string) bool
 	OwedFrom func(group, topic string, queueID int32) (codec.QueueOffset, bool)
 	// HasReplicas, if not nil, reports whether this master has a slave or expects one.
 	HasReplicas func() bool

@@ -48,11 +48,15 @@ func (svc *Service) Returned(since int64) {
 
 // OwedFrom returns where a group without an offset begins a queue in place of its end. It may wait for the disk.
 func (svc *Service) OwedFrom(group, name string, id int32) (at codec.QueueOffset, ok bool) {
-	since := svc.o.Stale.AwaitedSince(stale.Subscriber{Group: group, Topic: name})
+	s := stale.Subscriber{Group: group, Topic: name}
+	since, denied := svc.o.Stale.AwaitedSince(s), svc.denied.since(s)
 	if since == 0 { // a younger topic has no group that began during the absence
-		if since = svc.o.Stale.AwaitedSince(stale.Everyone); since == 0 || svc.firstStoreTime(name) >= since {
-			return 0, false
+		if since = svc.o.Stale.AwaitedSince(stale.Everyone); since != 0 && svc.firstStoreTime(name) >= since {
+			since = 0
 		}
+	}
+	if since = min(cmp.Or(since, denied), cmp.Or(denied, since)); since == 0 {
+		return 0, false
 	}
 	at, _ = queuestart.Since(svc.o.Store, name, id, since) // an earlier offset skips nothing
 	return at, true
@@ -60,6 +64,7 @@ func (svc *Service) OwedFrom(group, name string, id int32) (at codec.QueueOffset
 
 // Forget is told that a group was deleted with its offsets.
 func (svc *Service) Forget(group string) {
+	svc.denied.forget(func(s stale.Subscriber, _ span) bool { return s.Group == group })
 	svc.o.Stale.ForgetOffsets(group)
 	svc.o.Stale.StopAwaiting(func(s stale.Subscriber) bool { return s.Group == group })
 	svc.o.Stale.Save()

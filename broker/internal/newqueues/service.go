@@ -59,8 +59,9 @@ type Options struct {
 
 // Service asks in the background, so that no broker's failure delays the creation of a topic.
 type Service struct {
-	o    Options
-	wake chan struct{}
+	o      Options
+	wake   chan struct{}
+	denied denials
 
 	mu          sync.Mutex
 	changed     map[string]bool // since the last round
@@ -76,7 +77,7 @@ type Service struct {
 // New returns a Service, which does nothing until Run.
 func New(o Options) *Service {
 	return &Service{o: o, wake: make(chan struct{}, 1), changed: map[string]bool{}, open: map[string][]string{},
-		peers: map[string]*peer{}}
+		peers: map[string]*peer{}, denied: denials{spans: map[stale.Subscriber]span{}}}
 }
 
 // Changed is told of topics that were created or changed. It does not wait.
@@ -100,6 +101,7 @@ func (svc *Service) Run() {
 		case <-svc.wake:
 			svc.round(false)
 		case <-t.C():
+			svc.expireDenials()
 			svc.round(true)
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"skylark/broker/internal/clients"
 	"skylark/broker/internal/produce"
 	"skylark/codec"
+	"skylark/codec/body"
 	"skylark/internal/protocol"
 	"skylark/internal/shared/access"
 	"skylark/internal/shared/insight"
@@ -90,7 +91,9 @@ func (g guard) identify(r *rpc.Request) (*access.Caller, error) {
 func (g guard) check(r *rpc.Request, row *reqtable.Row, args any) bool {
 	c, err := g.identify(r)
 	if err == nil && !c.Unrestricted() {
-		err = g.authorize(r, c, row, args)
+		if err = g.authorize(r, c, row, args); err != nil {
+			g.noteDenied(args)
+		}
 	}
 	if err != nil {
 		g.deny(r, err).send(r)
@@ -102,6 +105,27 @@ func (g guard) check(r *rpc.Request, row *reqtable.Row, args any) bool {
 		clients.SessionOf(r.Conn()).Registrant.Store(c)
 	}
 	return true
+}
+
+// noteDenied reports the requests with which a clustering consumer begins.
+func (g guard) noteDenied(args any) {
+	switch a := args.(type) {
+	case *codec.QueryConsumerOffsetRequestHeader:
+		g.o.Denied(a.ConsumerGroup, a.Topic)
+	case *codec.PopMessageRequestHeader:
+		g.o.Denied(a.ConsumerGroup, a.Topic)
+	case *body.HeartbeatData:
+		for _, cd := range a.ConsumerDataSet {
+			if cd == nil || cd.MessageModel == body.Broadcasting {
+				continue
+			}
+			for _, sub := range cd.SubscriptionDataSet {
+				if sub != nil {
+					g.o.Denied(cd.GroupName, sub.Topic)
+				}
+			}
+		}
+	}
 }
 
 // deny records a denial and returns its response.

@@ -1,13 +1,16 @@
 package operations_test
 
 import (
+	"fmt"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
 	. "skylark/broker/internal/brokertest"
 	"skylark/codec"
+	"skylark/codec/body"
 )
 
 // Java's client before 5.0 takes any error code for "no offset", and asks for the end, which needs no right to the group.
@@ -27,4 +30,45 @@ func TestOldJavaConsumerKeepsItsOffsetWhileItsGroupIsDenied(t *testing.T) {
 		require.Equal(t, codec.RespSuccess, answer.Code, "the client would skip to the end")
 		require.Regexp(t, "^unknown: .*no permission", answer.Get("offset"))
 	})
+}
+
+func TestGroupThatABrokerDeniesAtItsStartMissesNothingThere(t *testing.T) {
+	for name, denied := range map[string]func(u *Peer) *codec.Command{
+		"heartbeat": func(u *Peer) *codec.Command {
+			return u.CallJSON(codec.ReqHeartBeat, nil, &body.HeartbeatData{ClientID: "c", ConsumerDataSet: []*body.ConsumerData{
+				{GroupName: "new", MessageModel: body.Clustering, SubscriptionDataSet: []*body.SubscriptionData{{Topic: "T"}}}}})
+		},
+		"offset query": func(u *Peer) *codec.Command {
+			return u.Call(codec.ReqQueryConsumerOffset,
+				&codec.QueryConsumerOffsetRequestHeader{ConsumerGroup: "new", Topic: "T"}, nil)
+		},
+		"pop": func(u *Peer) *codec.Command {
+			return u.Do(PopRequest("T", 0, 1, time.Minute, 0, func(h *codec.PopMessageRequestHeader) { h.ConsumerGroup = "new" }))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			twoBrokers(t, "initPopOffsetByCheckMsgInMem=false\n", func(f *fleet) {
+				f.b.CreateTopic("T", 3, 6)
+				for i := range 6 {
+					f.b.MustSend("T", i%3, "", "old")
+				}
+				f.later()
+				Elapse(time.Minute)
+				f.beginOnA("new")
+				f.b.AddUser("u")
+				for i := range 3 {
+					Forbidden(f, denied(f.b.As("u")))
+					for id := range 3 {
+						f.b.MustSend("T", id, "", fmt.Sprint("m", i))
+					}
+					Elapse(40 * time.Minute)
+				}
+				require.Equal(f, []string{"m0", "m1", "m2"}, beginPulling(f, "new", 0, true))
+				require.Equal(f, []string{"m0", "m1", "m2"}, beginPopping(f, "new", 1))
+				require.Empty(f, beginPulling(f, "other", 0, true))
+				Elapse(time.Hour)
+				require.Empty(f, beginPulling(f, "new", 2, true), "an attempt long ago gives no history")
+			})
+		})
+	}
 }
