@@ -56,8 +56,6 @@ type Options struct {
 	Clock    clock.Clock
 	// Horizon, unless nil, tells which topics hide messages. Those do not count as lag.
 	Horizon func(topic string) store.Horizon
-	// Unused, unless nil, tells the topics in which a group's offsets are no progress, because it broadcasts.
-	Unused func(group, topic string) bool
 	// Unbegun, unless nil, lists the topics that a group must read from their start, although it may have no offsets there.
 	Unbegun func(group string) []string
 }
@@ -104,7 +102,8 @@ func (a *Admin) Subscribes(groupName, topicName string) bool {
 		a.o.Consumers.Find(groupName, codec.NormalTopicOf(topicName, groupName)) != nil
 }
 
-// ConsumedTopics lists the topics in which a group has offsets that it uses, the Unbegun ones, and their POP retry topics.
+// ConsumedTopics lists the topics in which a group has offsets, the Unbegun ones, and their POP retry topics. While all its
+// members broadcast, only retry topics count, since those members move no offsets here.
 func (a *Admin) ConsumedTopics(groupName string) []string {
 	names := a.o.Offsets.TopicsOf(groupName)
 	if a.o.Unbegun != nil {
@@ -113,8 +112,8 @@ func (a *Admin) ConsumedTopics(groupName string) []string {
 	for _, name := range names {
 		names = append(names, a.PopRetryTopics(groupName, name)...)
 	}
-	if a.o.Unused != nil {
-		names = slices.DeleteFunc(names, func(name string) bool { return a.o.Unused(groupName, name) })
+	if members := a.o.Consumers.Get(groupName); members != nil && members.AllBroadcast() {
+		names = slices.DeleteFunc(names, func(name string) bool { return !codec.IsRetryTopic(name) })
 	}
 	slices.Sort(names)
 	return slices.Compact(names)

@@ -105,25 +105,6 @@ func (svc *Service) noteBroadcaster(reg *conn.Registration) {
 	}
 }
 
-// noteUnusedOffsets records whether a consumer's group has any use for its offsets in the subscribed topics.
-func (svc *Service) noteUnusedOffsets(reg *conn.Registration) {
-	members := svc.members.Get(reg.Group)
-	if members == nil || svc.o.Self.IsSlave() {
-		return
-	}
-	broadcasts, changed := reg.Model == body.Broadcasting && members.AllBroadcast(), false
-	for _, sub := range svc.subscriptionsOf(reg) {
-		if who := (stale.Subscriber{Group: reg.Group, Topic: sub.Data.Topic}); !broadcasts {
-			changed = svc.o.Stale.ClearUnused(who) || changed
-		} else if !codec.IsRetryTopic(who.Topic) {
-			changed = svc.o.Stale.SetUnused(who, svc.o.Offsets.Offsets(who.Group, who.Topic), reg.Client.LastUpdate) || changed
-		}
-	}
-	if changed {
-		svc.o.Stale.Save()
-	}
-}
-
 // subscriptionsOf returns those of the group if the heartbeat has left them out.
 func (svc *Service) subscriptionsOf(reg *conn.Registration) []*conn.Subscription {
 	if members := svc.members.Get(reg.Group); reg.WithoutSub && members != nil {

@@ -95,7 +95,6 @@ func (svc *Service) registerConsumer(cl conn.Client, cd *body.ConsumerData,
 	svc.noteBroadcastStart(cl, cd)
 	if resend, err = svc.members.Register(reg, g.Config.NotifyConsumerIDsChangedEnable); err == nil {
 		svc.noteBroadcaster(&reg)
-		svc.noteUnusedOffsets(&reg)
 		if len(changed) > 0 {
 			svc.o.WakePulls(cl.Conn, g.Name, changed)
 		}

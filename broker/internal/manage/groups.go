@@ -32,7 +32,6 @@ func (svc *Service) DeleteGroup(name string, withOffsets bool) (err error) {
 	if withOffsets {
 		svc.o.Offsets.DeleteGroup(name)
 		svc.o.NewQueues.Forget(name)
-		svc.o.Stale.ForgetUnused(name)
 		if err := svc.o.Offsets.Save(); err != nil {
 			return refusal.Newf(codec.RespSystemError, "%v", err)
 		}

@@ -8,7 +8,6 @@ import (
 	"skylark/broker/group"
 	"skylark/broker/hold"
 	"skylark/broker/internal/refusal"
-	"skylark/broker/internal/stale"
 	"skylark/broker/pop"
 	"skylark/broker/topic"
 	"skylark/codec"
@@ -116,13 +115,6 @@ func (svc *Service) assign(h *codec.ResetOffsetRequestHeader, table map[body.Mes
 	if err := svc.o.Resets.CheckRoom(len(table), members); err != nil {
 		return err
 	}
-	if svc.broadcastsIn(h.Group, h.Topic, members) {
-		defer func() {
-			svc.o.Stale.SetUnused(stale.Subscriber{Group: h.Group, Topic: h.Topic}, svc.o.Offsets.Offsets(h.Group, h.Topic),
-				svc.o.Clock.Millis())
-			svc.o.Stale.Save()
-		}()
-	}
 	for q, at := range table {
 		queue := pop.GroupQueue{Topic: q.Topic, Group: h.Group, QueueID: q.QueueID}
 		back := svc.o.StaticQueues.Behind(queue, at, h.Timestamp, members != nil && members.Broadcasting())
@@ -141,15 +133,6 @@ func (svc *Service) assign(h *codec.ResetOffsetRequestHeader, table map[body.Mes
 	}
 	svc.o.Log.Info("offsets reset", "group", h.Group, "topic", h.Topic, "queues", len(table), "timestamp", h.Timestamp)
 	return nil
-}
-
-// broadcastsIn reports whether a group's consumers of a topic are broadcasting, or were when they stopped.
-func (svc *Service) broadcastsIn(group, topic string, members *conn.Consumers) bool {
-	if members != nil {
-		return members.Broadcasting() && members.AllBroadcast() && !codec.IsRetryTopic(topic)
-	}
-	return svc.hasUnusedOffsets(group, topic) ||
-		svc.o.Roster.HasNamed(group, topic) && len(svc.o.Offsets.Offsets(group, topic)) == 0
 }
 
 // resetTarget returns the new offset of a single queue: the one in the request, or else the one at its time.

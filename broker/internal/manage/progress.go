@@ -9,7 +9,6 @@ import (
 
 	"skylark/broker/conn"
 	"skylark/broker/internal/refusal"
-	"skylark/broker/internal/stale"
 	"skylark/broker/pop"
 	"skylark/broker/stats"
 	"skylark/codec"
@@ -54,17 +53,11 @@ func (svc *Service) consumedTopics(group string) []string {
 	for _, name := range names {
 		names = append(names, svc.PopRetryTopics(group, name)...)
 	}
-	names = slices.DeleteFunc(names, func(name string) bool { return svc.hasUnusedOffsets(group, name) })
 	if retry := codec.RetryTopic(group); svc.o.Store.MaxOffset(retry, 0) > 0 && svc.ownsRetryTopic(group) {
 		names = append(names, retry) // the group may have left before its first pull of it
 	}
 	slices.Sort(names)
 	return slices.Compact(names)
-}
-
-// hasUnusedOffsets reports whether a group's last consumers of a topic were broadcasting, although it has offsets there.
-func (svc *Service) hasUnusedOffsets(group, topic string) bool {
-	return svc.o.Stale.Unused(stale.Subscriber{Group: group, Topic: topic}, svc.o.Offsets.Offsets)
 }
 
 // ownsRetryTopic is false for a group a_b that has not read its retry topic, if group a has its POP retries of b there.

@@ -29,9 +29,6 @@ func (svc *Service) PossibleReadersOf(topic string) (pulling, unsubscribed []str
 // unbegunTopics returns the topics that were made again after a group had offsets in them, here or on another broker.
 // It may have none there yet.
 func (svc *Service) unbegunTopics(group string) (list []string) {
-	if members := svc.o.Consumers.Get(group); members != nil && members.Broadcasting() {
-		return nil
-	}
 	for _, name := range svc.o.Stale.OwedTopics(group) {
 		t := svc.o.Topics.Get(name)
 		if t == nil || t.IsLite() || codec.IsLMQ(name) || codec.IsRetryTopic(name) {

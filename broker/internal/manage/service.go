@@ -124,7 +124,7 @@ func New(o Options) *Service {
 	svc.Admin = consumeradmin.New(consumeradmin.Options{BrokerName: o.Config.Broker().BrokerName,
 		Store: o.Store, Topics: o.Topics, Groups: o.Groups, Offsets: o.Offsets, Consumers: o.Consumers, Filters: o.Filters,
 		Popped: o.Pop.Position, GroupTPS: o.Stats.GroupTPS, Clock: o.Clock, Horizon: o.Store.Horizon,
-		Unused: svc.hasUnusedOffsets, Unbegun: svc.unbegunTopics})
+		Unbegun: svc.unbegunTopics})
 	o.Topics.OnChange(svc.topicsChanged)
 	o.Horizons.Watch(svc.deleted.Raise)
 	return svc

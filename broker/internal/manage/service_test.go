@@ -47,7 +47,7 @@ func newService(t *testing.T, e *servicetest.Env) (*Service, *peers) {
 	newQueues := newqueues.New(newqueues.Options{Clock: e.Clock, Roster: e.Roster, Stale: e.Stale})
 	staticQueues := static.New(static.Options{Config: e.Config, Statics: e.Statics})
 	t.Cleanup(staticQueues.Close)
-	return New(Options{Roster: e.Roster, Stale: e.Stale, NewQueues: newQueues, StaticQueues: staticQueues,
+	return New(Options{Roster: e.Roster, NewQueues: newQueues, StaticQueues: staticQueues,
 		Config: e.Config, FS: e.FS, Clock: e.Clock, Log: e.Log, Self: e.Self, Durable: e.Durable,
 		ForgetSendBacks: func(string) {},
 		Store:           e.Store, Stats: e.Stats, Topics: e.Topics, Statics: e.Statics, Groups: e.Groups, Offsets: e.Offsets,

@@ -41,79 +41,54 @@ func (f *fleet) broadcast() (stop func()) {
 	}
 }
 
-func TestOffsetsOfAGroupThatBroadcastsAreNoLag(t *testing.T) {
-	const reset = "group=g topic=T to=earliest"
+func TestOffsetsAreNoLagWhileAGroupBroadcasts(t *testing.T) {
 	for name, leave := range map[string]func(*fleet){
-		"reset": func(f *fleet) {
-			defer f.broadcast()()
-			f.must("group reset", reset)
-			f.requireLag(0)
-		},
-		"reset while stopped": func(f *fleet) {
-			f.broadcast()()
-			f.must("group reset", reset)
-		},
-		"it was clustering": func(f *fleet) {
-			f.a.Commit("g", "T", 0, 0)
-			f.requireLag(3)
-			defer f.broadcast()()
-			f.requireLag(0)
-		},
-		"it was clustering, and is reset while stopped": func(f *fleet) {
-			f.a.Commit("g", "T", 0, 2)
-			f.broadcast()()
-			f.must("group reset", reset)
+		"reset":             func(f *fleet) { f.must("group reset", "group=g topic=T to=earliest") },
+		"it was clustering": func(f *fleet) { f.a.Commit("g", "T", 0, 0) },
+		"the topic was made again": func(f *fleet) {
+			f.a.Commit("g", "T", 0, 3)
+			f.a.RecreateTopic("T")
+			f.a.SendN("T", 0, 2)
 		},
 	} {
-		for next, c := range map[string]struct {
-			change func(*fleet)
-			lag    int64
-		}{
-			"a clustering member comes and goes": {func(f *fleet) { f.a.Beat("c", Consumer(f, "g", 1, "T *")) }, 3},
-			"a commit without a heartbeat": {func(f *fleet) {
-				f.a.Do(PullRequest("g", "T", 0, 0, 0)) // it takes the reset
-				f.a.Commit("g", "T", 0, 1)
-			}, 2},
-			"the topic is made again": {func(f *fleet) { f.a.RecreateTopic("T"); f.a.SendN("T", 0, 2) }, 0},
-			"the group is made again": {func(f *fleet) {
-				f.must("group delete", "group=g")
-				f.a.CreateGroup("g", nil)
-				f.a.Commit("g", "T", 0, 0)
-			}, 3},
-		} {
-			t.Run(name+"/"+next, func(t *testing.T) {
-				twoBrokers(t, "", func(f *fleet) {
-					f.a.SendN("T", 0, 3)
-					leave(f)
-					f.requireLag(0)
-					f.a = f.a.Restart()
-					f.requireLag(0)
-					c.change(f)
-					f.a = f.a.Restart()
-					f.requireLag(c.lag)
-				})
+		t.Run(name, func(t *testing.T) {
+			twoBrokers(t, "", func(f *fleet) {
+				f.a.SendN("T", 0, 3)
+				f.broadcast()
+				leave(f)
+				f.requireLag(0)
 			})
-		}
+		})
 	}
 }
 
-func TestSlaveKnowsWhichOffsetsAreNoLag(t *testing.T) {
-	twoBrokers(t, "", func(f *fleet) {
-		f.a.Stop()
-		master, slave := f.startPair("", 3000)
-		f.a = master
-		master.CreateTopic("T", 1, 6)
-		master.SendN("T", 0, 3)
-		stop := f.broadcast()
-		Elapse(time.Second)
-		f.must("group reset", "group=g topic=T to=earliest")
-		stop()
-		Elapse(15 * time.Second)
-		require.Zero(f, slave.LagOf("g"))
-		master.Beat("c", Consumer(f, "g", 1, "T *"))
-		Elapse(15 * time.Second)
-		require.EqualValues(f, 3, slave.LagOf("g"))
-	})
+// The broker cannot tell a stray broadcaster from a change of mode, and the guards against loss go by the lag.
+func TestBroadcasterThatHasLeftHidesNoBacklog(t *testing.T) {
+	for name, next := range map[string]func(*fleet){
+		"the group stays stopped": func(*fleet) {},
+		"a member picks its own queues": func(f *fleet) {
+			cd := Consumer(f, "g", 1)
+			cd.ConsumeType = body.ConsumeActively
+			f.a.Beat("c", cd)
+			f.a.Do(PullRequest("g", "T", 0, 0, 0))
+		},
+		"an ordered pop is open": func(f *fleet) {
+			f.a.Do(PopRequest("T", 0, 1, time.Hour, 0, func(h *codec.PopMessageRequestHeader) { h.Order = true }))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			twoBrokers(t, "", func(f *fleet) {
+				f.a.SendN("T", 0, 3)
+				f.a.Commit("g", "T", 0, 0)
+				f.broadcast()()
+				next(f)
+				f.requireLag(3)
+				p, err := f.plan("topic purge", "topic=T")
+				require.NoError(f, err)
+				require.EqualValues(f, 3, p.Loss.Unread)
+			})
+		})
+	}
 }
 
 func TestResetOfAGroupThatIsClusteringAgainIsLag(t *testing.T) {
