@@ -35,7 +35,7 @@ func (svc *Service) consumedTopics(group string) []string {
 		}
 	}
 	if members := svc.o.Consumers.Get(group); members != nil {
-		if members.Broadcasting() { // each member keeps its own offsets
+		if members.AllBroadcast() { // each member keeps its own offsets
 			return svc.leftRetries(members, names)
 		}
 		names = slices.AppendSeq(names, maps.Keys(members.Subscriptions()))
@@ -72,7 +72,7 @@ func (svc *Service) ownsRetryTopic(group string) bool {
 func (svc *Service) leftRetries(members *conn.Consumers, names []string) []string {
 	group, retry := members.Group, codec.RetryTopic(members.Group)
 	names = slices.DeleteFunc(names, func(name string) bool { return codec.NormalTopicOf(name, group) == name })
-	if (members.Subscriptions()[retry] == nil || !members.AllBroadcast()) && svc.ownsRetryTopic(group) {
+	if members.Subscriptions()[retry] == nil && svc.ownsRetryTopic(group) {
 		names = append(names, retry)
 	}
 	slices.Sort(names)
@@ -122,7 +122,7 @@ func (svc *Service) returning(group string, open unacked) map[string]int64 {
 	members, counts := svc.o.Consumers.Get(group), map[string]int64{}
 	for _, name := range svc.o.Offsets.TopicsOf(group) {
 		first := int32(0)
-		if members == nil || !members.Broadcasting() {
+		if members == nil || !members.AllBroadcast() {
 			t := svc.o.Topics.Get(name)
 			if t == nil || codec.IsLMQ(name) || codec.IsRetryTopic(name) || !svc.Subscribes(group, name) {
 				continue

@@ -138,3 +138,15 @@ func TestOpenPopsOfARemovedQueueAreLag(t *testing.T) {
 		require.Len(f, f.a.PopN("T", 2, time.Minute), 2)
 	})
 }
+
+func TestBroadcasterHidesNoBacklogOfTheClusteringMembersBesideIt(t *testing.T) {
+	twoBrokers(t, "", func(f *fleet) {
+		f.a.SendN("T", 0, 3)
+		f.a.Commit("g", "T", 0, 0)
+		f.a.Beat("c", Consumer(f, "g", 1, "T *"))
+		stop := f.broadcast()
+		f.requireLag(3)
+		stop()
+		f.requireLag(3)
+	})
+}
