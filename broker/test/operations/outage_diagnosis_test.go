@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	. "skylark/broker/internal/brokertest"
+	"skylark/codec"
 	"skylark/internal/ops"
 )
 
@@ -52,6 +53,22 @@ func TestDiagnosisNamesABrokerThatIsDown(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The retry topic stays on a broker that a topic has left, and may have messages.
+func TestDiagnosisMissesABrokerThatWasNotRetiredUntilItIsWiped(t *testing.T) {
+	twoBrokers(t, "", func(f *fleet) {
+		f.b.Beat("c", Consumer(f, "g", 1, "T *"))
+		Elapse(2 * time.Second)
+		f.b.HangUpAndStop()
+		Elapse(2 * time.Second)
+		require.Equal(f, []string{"broker-down: broker-b"}, f.findings())
+		_, err := f.target.Client.Do(f.Context(), f.target.NameServers[0],
+			ops.Request(codec.ReqWipeWritePermOfBroker, &codec.BrokerNameRequestHeader{BrokerName: "broker-b"}))
+		require.NoError(f, err)
+		require.Equal(f, []string{"healthy: "}, f.findings())
+		require.Empty(f, f.lagWarnings())
+	})
 }
 
 func TestDiagnosisNamesABrokerThatFailsWhileItWatches(t *testing.T) {
