@@ -58,21 +58,22 @@ func (t *orderTable) toNote(q *queue) *orderInfo {
 }
 
 func (s *Service) commitOrderly(r *Receipt, q *queue, at codec.QueueOffset) (free bool, err error) {
-	done := s.committed(q.queueKey)
-	if at < done {
-		return false, ErrSettled
-	}
-	t := &s.order
+	done, t := s.committed(q.queueKey), &s.order
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	o, i, err := t.find(r, q.queueKey, at)
-	if err != nil {
+	o, i, err := t.find(r, q.queueKey, at) // also if the offset has passed the message, which still blocks the queue
+	if err != nil && at < done {
+		return false, ErrSettled
+	} else if err != nil {
 		return false, err
 	}
 	if o.CommitBits |= 1 << i; o.finished() {
 		t.release(q.queueKey, o)
 	}
 	t.changed(q.queueKey)
+	if at < done {
+		return !t.wakeLater(q.queueKey, o), ErrSettled
+	}
 	if q.unordered = false; !s.o.Offsets.HasReset(q.topic, q.group, q.queueID) {
 		s.commit(q, max(o.next(), done)) // pops without order may have passed it
 	}

@@ -86,3 +86,13 @@ func TestDeletedGroupKeepsItsLocks(t *testing.T) {
 		require.Empty(t, b.Lock("g", "second", q))
 	})
 }
+
+// A puller's commit can arrive after a pop has taken the same message.
+func TestAckFreesAQueueWhoseOffsetHasPassedTheMessage(t *testing.T) {
+	withBothOrderlyKinds(t, func(t *testing.T, b *Instance) {
+		open := expectOrdered(b, 1, "a1")
+		b.Commit("g", "T", 0, 1)
+		b.Ack(open[0])
+		expectOrdered(b, 1, "a2")
+	})
+}
