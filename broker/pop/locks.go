@@ -3,14 +3,27 @@ package pop
 // A queue is consumed in order either by a puller that has locked it, or by orderly pops. Each kind announces itself before
 // it looks for the other: a pop sets queue.ordering, and the lock table calls Delivering with its own lock.
 
-// awaitsUnlock reports whether a puller has locked the queue. If so, waiters are woken when that ends. Called with q.mu.
+// lastCommitTime is how long pops wait after a lock has ended, in ms. A Java consumer that shuts down commits after it has
+// unlocked. Pops would repeat some of its messages, and then jump over the later ones of the same keys.
+const lastCommitTime = 1000
+
+// awaitsUnlock reports whether a puller has the queue. If so, waiters are woken when that ends. Called with q.mu.
 func (s *Service) awaitsUnlock(q *queue) bool {
-	if !s.isLocked(q.queueKey) {
+	if s.isLocked(q.queueKey) {
+		q.lockedUntil = s.steady() + lastCommitTime
+		s.activate(q)
+	}
+	return q.lockedUntil != 0 && q.lockedUntil > s.steady()
+}
+
+// leavesToPuller is awaitsUnlock for a request that takes nothing. It adds no state for a queue that nobody has locked.
+func (s *Service) leavesToPuller(req *Request, k queueKey) bool {
+	if !req.Order || req.Lite != nil || s.peekQueue(k) == nil && !s.isLocked(k) {
 		return false
 	}
-	q.locked = true
-	s.activate(q)
-	return true
+	q := s.lockQueue(k)
+	defer q.mu.Unlock()
+	return s.awaitsUnlock(q)
 }
 
 func (s *Service) isLocked(k queueKey) bool {

@@ -20,10 +20,8 @@ func (s *Service) Matches(req *Request, limit int) bool {
 }
 
 func (s *Service) queueMatches(req *Request, key queueKey, limit int) bool {
-	if req.Order && req.Lite == nil && s.isLocked(key) {
-		q := s.lockQueue(key)
-		defer q.mu.Unlock()
-		return !s.awaitsUnlock(q)
+	if s.leavesToPuller(req, key) {
+		return false
 	}
 	if q := s.peekQueue(key); q != nil { // Committed wakes waiters before its move is followed
 		q.mu.Lock()

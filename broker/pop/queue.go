@@ -29,8 +29,8 @@ type queue struct {
 	movedTo atomic.Pointer[codec.QueueOffset] // see Committed
 	// throttled means that a pop has left messages because of atLimit.
 	throttled bool
-	// locked means that an orderly pop has left messages because a puller had the queue.
-	locked bool
+	// lockedUntil, unless 0, is the steady time in ms until which orderly pops leave the queue to a puller.
+	lockedUntil int64
 	// ordering means that an orderly pop is at work.
 	ordering atomic.Bool
 	// unordered means that no acks of orderly pops lie ahead, which spares other pops the order table.
@@ -227,11 +227,11 @@ func (s *Service) advanceAll() {
 		s.advance(q)
 		freed := q.throttled && !s.table.Load().atLimit(q, new(s.o.Settings()))
 		q.throttled = q.throttled && !freed
-		if q.locked && !s.isLocked(q.queueKey) {
-			q.locked, freed = false, true
+		if q.lockedUntil != 0 && !s.awaitsUnlock(q) {
+			q.lockedUntil, freed = 0, true
 		}
 		s.noteProgress(q)
-		if s.mu.Lock(); len(q.wait) == 0 && !q.throttled && !q.locked && q.movedTo.Load() == nil {
+		if s.mu.Lock(); len(q.wait) == 0 && !q.throttled && q.lockedUntil == 0 && q.movedTo.Load() == nil {
 			delete(s.active, q)
 		}
 		s.mu.Unlock()

@@ -32,7 +32,7 @@ func TestOrderedPopLeavesALockedQueueAlone(t *testing.T) {
 		b = b.Restart()
 		expectOrdered(b, 32)
 		require.NotEmpty(t, b.Lock("g", "puller", q), "the pops have not disturbed the renewal")
-		Elapse(lock.MaxLiveTime)
+		Elapse(lock.MaxLiveTime + 2*time.Second) // with the wait for a last commit
 		expectOrdered(b, 32, "a1", "a2")
 	})
 }
@@ -94,5 +94,21 @@ func TestAckFreesAQueueWhoseOffsetHasPassedTheMessage(t *testing.T) {
 		b.Commit("g", "T", 0, 1)
 		b.Ack(open[0])
 		expectOrdered(b, 1, "a2")
+	})
+}
+
+// A Java consumer that shuts down unlocks its queues first, and then commits its offsets.
+func TestOrderedPopAwaitsTheCommitThatFollowsAnUnlock(t *testing.T) {
+	withBothOrderlyKinds(t, func(t *testing.T, b *Instance) {
+		q := b.Self.Queue("T", 0)
+		b.Lock("g", "puller", q)
+		expectOrdered(b, 1)
+		Elapse(10 * time.Second)
+		b.Unlock("g", "puller", q)
+		expectOrdered(b, 1)
+		b.SendKeyed("a:a3")
+		b.Commit("g", "T", 0, 2)
+		Elapse(time.Second)
+		expectOrdered(b, 1, "a3")
 	})
 }
