@@ -12,6 +12,9 @@ func (s *Service) awaitsUnlock(q *queue) bool {
 	if s.isLocked(q.queueKey) {
 		q.lockedUntil = s.steady() + lastCommitTime
 		s.activate(q)
+		if !s.order.isOpen(q.queueKey) { // the puller repeats the acknowledged messages too, and may stop among them
+			s.order.clear(q.queueKey)
+		}
 	}
 	return q.lockedUntil != 0 && q.lockedUntil > s.steady()
 }

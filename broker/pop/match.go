@@ -1,6 +1,8 @@
 package pop
 
 import (
+	"slices"
+
 	"skylark/broker/pop/internal/keyorder"
 	"skylark/store"
 )
@@ -8,7 +10,7 @@ import (
 // Matches reports whether a group may have a message that passes a filter. A queue in which more than limit messages wait is
 // not read and counts as a match, so that a pop comes and moves the group on. It may wait for the disk.
 func (s *Service) Matches(req *Request, limit int) bool {
-	if req.Order && len(s.heldBy(req)) > 0 {
+	if req.Order && slices.ContainsFunc(s.heldBy(req), func(k queueKey) bool { return !s.leavesToPuller(req, k) }) {
 		return true
 	}
 	for k := range s.queuesOf(req) {

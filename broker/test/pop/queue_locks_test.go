@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	. "skylark/broker/internal/brokertest"
@@ -110,5 +111,24 @@ func TestOrderedPopAwaitsTheCommitThatFollowsAnUnlock(t *testing.T) {
 		b.Commit("g", "T", 0, 2)
 		Elapse(time.Second)
 		expectOrdered(b, 1, "a3")
+	})
+}
+
+func TestPullerEndsWhatOrderedPopsHaveLeft(t *testing.T) {
+	withBothOrderlyKinds(t, func(t *testing.T, b *Instance) {
+		q := b.Self.Queue("T", 0)
+		got := b.PopOrdered("attempt", 2)
+		b.MustAck(got[1])
+		b.Change(got[0], time.Second)
+		Elapse(2 * time.Second)
+		require.NotEmpty(t, b.Lock("g", "puller", q))
+		require.Empty(t, b.PopOrdered("attempt", 2))
+		answer := b.MustCall(codec.ReqNotification, &codec.NotificationRequestHeader{ConsumerGroup: "g", Topic: "T", QueueID: -1,
+			Order: true, AttemptID: "attempt", BornTime: time.Now().UnixMilli()}, nil)
+		assert.Equal(t, "false", answer.Get("hasMsg"))
+		b.Commit("g", "T", 0, 1)
+		b.Unlock("g", "puller", q)
+		Elapse(time.Second)
+		expectOrdered(b, 2, "a2") // the puller has applied a1 after it
 	})
 }
