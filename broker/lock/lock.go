@@ -353,20 +353,31 @@ func (m *RebalanceLockManager) DeleteGroup(group string) {
 	}
 }
 
+// all yields a copy of each lock, without mu. An event loop needs mu, so nobody keeps it for the whole table. A lock that is
+// taken or released meanwhile may be left out or come twice.
+func (m *RebalanceLockManager) all(yield func(place, holder) bool) {
+	m.mu.Lock()
+	for group, locks := range m.groups {
+		for q, h := range locks {
+			copied := *h
+			if m.mu.Unlock(); !yield(place{group, q}, copied) {
+				return
+			}
+			m.mu.Lock()
+		}
+	}
+	m.mu.Unlock()
+}
+
 // Sweep forgets expired locks that nobody waits for, so that groups that are gone cost nothing.
 func (m *RebalanceLockManager) Sweep() {
 	now := clock.Steady(m.o.Clock)
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.frozen {
-		return
-	}
-	for g, locks := range m.groups {
-		for q, h := range locks {
-			if m.expired(h, now) && len(h.waiting) == 0 {
-				m.release(g, q, h, nil)
-			}
+	for p := range m.all {
+		m.mu.Lock()
+		if h := m.groups[p.group][p.queue]; h != nil && m.expired(h, now) && len(h.waiting) == 0 && !m.frozen {
+			m.release(p.group, p.queue, h, nil)
 		}
+		m.mu.Unlock()
 	}
 }
 

@@ -267,3 +267,17 @@ func TestLateRenewalIsSaved(t *testing.T) {
 		require.Equal(t, "a", m.Owner("g", queues(0)[0]))
 	})
 }
+
+// Locks are served on event loops, which must not wait for a walk of the whole table.
+func TestLocksAreServedDuringAWalk(t *testing.T) {
+	m, seen := newTable(), map[place]string{}
+	m.lock("g", "a", queues(0, 1))
+	m.lock("h", "b", queues(0))
+	for p, h := range m.all {
+		seen[p] = h.clientID
+		require.True(t, m.mu.TryLock())
+		m.mu.Unlock()
+		m.unlock(p.group, h.clientID, queues(p.queue.QueueID))
+	}
+	require.Equal(t, map[place]string{{"g", queues(0)[0]}: "a", {"g", queues(1)[0]}: "a", {"h", queues(0)[0]}: "b"}, seen)
+}

@@ -63,20 +63,17 @@ func (m *RebalanceLockManager) Persist() error {
 	defer m.saving.Unlock()
 	now := clock.Steady(m.o.Clock)
 	m.mu.Lock()
-	changes := m.changes
+	changes, count := m.changes, m.count
+	m.mu.Unlock()
 	if changes == m.saved {
-		m.mu.Unlock()
 		return nil
 	}
-	f := file{Locks: make([]owned, 0, m.count)}
-	for g, locks := range m.groups {
-		for q, h := range locks {
-			if !m.expired(h, now) {
-				f.Locks = append(f.Locks, owned{q.BrokerName, h.clientID, g, q.QueueID, q.Topic})
-			}
+	f := file{Locks: make([]owned, 0, count)}
+	for p, h := range m.all {
+		if !m.expired(&h, now) {
+			f.Locks = append(f.Locks, owned{p.queue.BrokerName, h.clientID, p.group, p.queue.QueueID, p.queue.Topic})
 		}
 	}
-	m.mu.Unlock()
 	slices.SortFunc(f.Locks, func(a, b owned) int {
 		return cmp.Or(strings.Compare(a.Group, b.Group), strings.Compare(a.Topic, b.Topic), cmp.Compare(a.QueueID, b.QueueID))
 	})

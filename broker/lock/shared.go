@@ -24,52 +24,52 @@ func (p place) key() string {
 func (s shared) Watch(changed func()) { s.m.dirty.Watch(changed) }
 
 func (s shared) Changes() tablelog.Entries {
-	s.m.mu.Lock()
-	defer s.m.mu.Unlock()
 	e := tablelog.Entries{}
 	for p := range s.m.dirty.Take() {
 		var holder []byte
+		s.m.mu.Lock()
 		if h := s.m.groups[p.group][p.queue]; h != nil {
 			holder = []byte(h.clientID)
 		}
+		s.m.mu.Unlock()
 		e[p.key()] = holder
 	}
 	return e
 }
 
 func (s shared) Snapshot() tablelog.Entries {
-	s.m.mu.Lock()
-	defer s.m.mu.Unlock()
 	e := tablelog.Entries{}
-	for group, locks := range s.m.groups {
-		for q, h := range locks {
-			e[place{group, q}.key()] = []byte(h.clientID)
-		}
+	for p, h := range s.m.all {
+		e[p.key()] = []byte(h.clientID)
 	}
 	return e
 }
 
 func (s shared) Apply(changes tablelog.Entries) error {
-	m, now := s.m, clock.Steady(s.m.o.Clock)
-	m.mu.Lock()
-	defer m.mu.Unlock()
+	now := clock.Steady(s.m.o.Clock)
 	for key, clientID := range changes {
 		var p place
 		if _, err := fmt.Sscanf(key, keyFormat, &p.group, &p.queue.BrokerName, &p.queue.Topic, &p.queue.QueueID); err != nil {
 			return fmt.Errorf("lock: shared entry %s: %w", key, err)
 		}
-		if h := m.groups[p.group][p.queue]; h != nil && h.clientID == string(clientID) {
-			h.renewed = now
-			continue
-		} else if h != nil {
-			m.release(p.group, p.queue, h, nil)
-		}
-		if clientID == nil {
-			continue
-		}
+		s.m.set(p, clientID, now)
+	}
+	return nil
+}
+
+// set gives a lock to a client, or with nil releases it.
+func (m *RebalanceLockManager) set(p place, clientID []byte, now int64) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if h := m.groups[p.group][p.queue]; h != nil && h.clientID == string(clientID) {
+		h.renewed = now
+		return
+	} else if h != nil {
+		m.release(p.group, p.queue, h, nil)
+	}
+	if clientID != nil {
 		nested.Inner(m.groups, p.group)[p.queue] = &holder{clientID: string(clientID), renewed: now}
 		m.count++
 		m.changes++
 	}
-	return nil
 }
