@@ -78,10 +78,8 @@ func (b *Broker) loadTables(fs vfs.FS, configDir string, levels schedule.Levels,
 	b.roster = roster.Open(b.o.FS, configDir, b.log)
 	b.resets = resets.Open(b.o.FS, configDir, b.offsets, b.o.Clock, b.log)
 	b.locks = lock.New(lock.Options{Clock: b.o.Clock, Log: b.log, MaxLive: tasks.Millis(b.o.Config.Own().LockMaxLiveTime),
-		FS: b.o.FS, File: path.Join(configDir, "queueLocks.json"), InUse: func(group string, q body.MessageQueue) bool {
-			return q == b.self.Queue(q.Topic, q.QueueID) &&
-				b.receive.Engine().Delivering(pop.GroupQueue{Topic: q.Topic, Group: group, QueueID: q.QueueID})
-		}})
+		FS: b.o.FS, File: path.Join(configDir, "queueLocks.json"),
+		InUse: func(group string, q body.MessageQueue) bool { return b.receive.Delivering(group, q) }})
 	b.modes = pop.NewModeManager(b.o.FS, configDir, b.log)
 	b.producers = conn.NewProducerManager(b.o.Clock)
 	b.requesters = reply.NewRequesters()

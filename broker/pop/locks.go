@@ -40,6 +40,9 @@ func (s *Service) Delivering(of GroupQueue) bool {
 		return true
 	}
 	t := s.table.Load()
+	if !t.serving.Load() && !s.o.Follower() && s.ordersByKey(k.group) { // a new master has not read all of its log yet
+		return true
+	}
 	t.mu.RLock()
 	d := t.queues[brokerQueue{queueKey: k}]
 	keyed := t.keyed[d]

@@ -28,6 +28,7 @@ import (
 	"skylark/broker/stats"
 	"skylark/broker/topic"
 	"skylark/codec"
+	"skylark/codec/body"
 	"skylark/config"
 	"skylark/internal/clock"
 	"skylark/internal/vfs"
@@ -138,6 +139,12 @@ func (svc *Service) countEvent(e stats.Event, group, topic string) {
 
 // Engine returns the POP state.
 func (svc *Service) Engine() *pop.Service { return svc.engine }
+
+// Delivering is that of the engine, for a queue as a client names it. Without the timer, the engine never starts.
+func (svc *Service) Delivering(group string, q body.MessageQueue) bool {
+	return q == svc.o.Self.Queue(q.Topic, q.QueueID) && svc.o.Delivery.Engines().Timer != nil &&
+		svc.engine.Delivering(pop.GroupQueue{Topic: q.Topic, Group: group, QueueID: q.QueueID})
+}
 
 // Lite returns the service of lite topics.
 func (svc *Service) Lite() *lite.Service { return svc.o.Lite }

@@ -3,6 +3,7 @@ package group
 import (
 	"fmt"
 	"slices"
+	"testing"
 	"time"
 
 	"skylark/client"
@@ -136,4 +137,32 @@ func (c *keyedConsumer) finish(master *machine) {
 	for at := to; at < to+keyedKeys; at++ {
 		c.done[at%keyedKeys], c.perhapsDone[at%keyedKeys] = at, at
 	}
+}
+
+// If its log is confirmed late, a new master serves locks before it has read the last deliveries.
+func TestNewMasterLocksNoQueueWithAnOpenKey(t *testing.T) {
+	scenario(t, majority+syncFlush, func(r *rig, master *machine) {
+		pops := keyedPops
+		pops.invisible = time.Hour
+		r.must(master, putTopic(pops.topic, 1))
+		r.must(master, putOrderScope("key"))
+		r.must(master, client.NewSend(&codec.SendMessageHeader{Topic: []byte(pops.topic)}, []byte("k")))
+		elapse(time.Second)
+		r.net.add(linkFault{port: replicationPort, delay: 200 * time.Millisecond})
+		if len(r.deliveries(r.must(master, pops.pop(1)))) != 1 {
+			r.failf("nothing was popped")
+		}
+		master.kill()
+		r.net.add(linkFault{port: replicationPort, delay: 600 * time.Millisecond})
+		defer time.AfterFunc(8*time.Second, r.net.heal).Stop()
+		r.await("a master answers the request for a lock", func() bool {
+			return slices.ContainsFunc(r.others(master), func(m *machine) bool {
+				answer := r.observer.callAt(m, lockQueue(codec.ReqLockBatchMQ, pops.group, "puller", slot{topic: pops.topic}))
+				if granted(answer) {
+					r.failf("two holders of a key: its queue is locked while it is held")
+				}
+				return succeeded(answer)
+			})
+		})
+	})
 }
