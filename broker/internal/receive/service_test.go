@@ -12,7 +12,8 @@ import (
 )
 
 func newService(t *testing.T, e *servicetest.Env) *Service {
-	svc := New(Options{Durable: e.Durable, Config: e.Config, FS: e.FS, Clock: e.Clock, Log: e.Log, BaseLog: e.Log, Self: e.Self,
+	svc := New(Options{Durable: e.Durable, Locks: e.Locks,
+		Config: e.Config, FS: e.FS, Clock: e.Clock, Log: e.Log, BaseLog: e.Log, Self: e.Self,
 		Moved: e.Self.IsSlave,
 		Tasks: e.Tasks, InFlight: e.InFlight, Readers: e.Readers, Store: e.Store, Stats: e.Stats, Topics: e.Topics,
 		Groups: e.Groups, Offsets: e.Offsets, Consumers: e.Clients.Consumers(), Subscriptions: e.Subscriptions,
