@@ -123,12 +123,26 @@ func TestPullerEndsWhatOrderedPopsHaveLeft(t *testing.T) {
 		Elapse(2 * time.Second)
 		require.NotEmpty(t, b.Lock("g", "puller", q))
 		require.Empty(t, b.PopOrdered("attempt", 2))
-		answer := b.MustCall(codec.ReqNotification, &codec.NotificationRequestHeader{ConsumerGroup: "g", Topic: "T", QueueID: -1,
-			Order: true, AttemptID: "attempt", BornTime: time.Now().UnixMilli()}, nil)
+		answer := b.MustCall(codec.ReqNotification, &codec.NotificationRequestHeader{ConsumerGroup: "g", Topic: "T",
+			QueueID: -1, Order: true, AttemptID: "attempt", BornTime: time.Now().UnixMilli()}, nil)
 		assert.Equal(t, "false", answer.Get("hasMsg"))
 		b.Commit("g", "T", 0, 1)
 		b.Unlock("g", "puller", q)
 		Elapse(time.Second)
 		expectOrdered(b, 2, "a2") // the puller has applied a1 after it
+	})
+}
+
+func TestResetAndDeletionLetAQueueBeLocked(t *testing.T) {
+	withBothOrderlyKinds(t, func(t *testing.T, b *Instance) {
+		q := b.Self.Queue("T", 0)
+		expectOrdered(b, 1, "a1")
+		b.MustCall(codec.ReqInvokeBrokerToResetOffset,
+			&codec.ResetOffsetRequestHeader{Group: "g", Topic: "T", Offset: new(codec.QueueOffset(0))}, nil)
+		require.NotEmpty(t, b.Lock("g", "puller", q))
+		b.Unlock("g", "puller", q)
+		expectOrdered(b, 1, "a1")
+		require.NoError(t, b.Manage.DeleteGroup("g", true))
+		require.NotEmpty(t, b.Lock("g", "puller", q))
 	})
 }
