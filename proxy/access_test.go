@@ -382,3 +382,21 @@ func TestConsumerWithFewRightsCanGiveUpAnExpiredMessage(t *testing.T) {
 		&pb.ForwardMessageToDeadLetterQueueRequest{Group: &pb.Resource{Name: "G"}, Topic: &pb.Resource{Name: "T"},
 			ReceiptHandle: handle})))
 }
+
+// A new replica group has no users until `broker join`, and its name may sort first.
+func TestProxyKnowsUsersThatANewBrokerLacks(t *testing.T) {
+	t.Parallel()
+	s := newSystem(t, enforcing)
+	s.brokers["0"] = s.startBroker("0", enforcing)
+	s.addTopic("0", "Other", "MIXED")
+	p := s.addProxy(enforcing)
+	require.ErrorContains(t, s.grpcSend(p, alice, "T"), "UNAUTHORIZED")
+	s.addAlice()
+	require.NoError(t, s.grpcSend(s.addProxy(enforcing), alice, "T"))
+
+	for _, code := range []int{codec.ReqAuthCreateUser, codec.ReqAuthDeleteUser} {
+		_, err := s.direct("0").ask(code, &codec.UserRequestHeader{Username: alice.AccessKey}, &body.UserInfo{Password: "x"})
+		require.NoError(t, err)
+	}
+	require.ErrorContains(t, s.grpcSend(s.addProxy(enforcing), alice, "T"), "UNAUTHORIZED", "a deletion counts")
+}

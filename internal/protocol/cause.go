@@ -26,6 +26,9 @@ const (
 	LacksRange Cause = "lacksRange"
 )
 
+// UneditedField in a response to AUTH_GET_USER without a user says that the broker has only the users of its configuration.
+const UneditedField = "skylarkUnedited"
+
 // HiddenTooField in a super user's VIEW_MESSAGE_BY_ID asks for the record even if it is purged or past its retention.
 const HiddenTooField = "skylarkHiddenToo"
 

@@ -6,6 +6,7 @@ import (
 	"skylark/broker/internal/cluster"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/protocol"
 	"skylark/internal/reqbody"
 	"skylark/internal/shared/access"
 	"skylark/internal/shared/insight"
@@ -73,7 +74,9 @@ func (p *userProcessor) delete(r *rpc.Request, h *codec.UserRequestHeader) respo
 func (p *userProcessor) get(r *rpc.Request, h *codec.UserRequestHeader) response {
 	info, err := p.access.User(p.guard.caller(r), h.Username)
 	if info == nil && err == nil {
-		err = p.guard.o.Self.CheckTables()
+		if err = p.guard.o.Self.CheckTables(); err == nil && p.access.Unedited() {
+			return response{}.with(protocol.UneditedField, "true")
+		}
 	}
 	return optionalJSON(info, info != nil, err)
 }

@@ -40,6 +40,9 @@ type user struct {
 	Attributes map[string]string `json:"attributes,omitempty"`
 }
 
+// Unedited reports whether nobody has ever changed the users, as on a new broker.
+func (s *Service) Unedited() bool { return s.state.Load().version < firstEditedVersion }
+
 func (s *Service) tablePath() string { return path.Join(s.dir, "users.json") }
 
 func (state *snapshot) sorted() (users []user) {

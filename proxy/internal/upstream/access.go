@@ -23,6 +23,8 @@ const failureLogInterval = 10 * time.Second
 
 var (
 	errNoSuchUser = missing{errors.New("no such user")}
+	// errUnedited is the answer of a broker that has not been given the cluster's users yet.
+	errUnedited = resperr.New(codec.RespServiceNotAvailable, "the broker has only the users of its configuration")
 	// errUserLookup goes to a client that is not authenticated yet, so it gives no details.
 	errUserLookup = resperr.New(codec.RespServiceNotAvailable, "the proxy cannot read users from the brokers; see its log")
 )
@@ -72,10 +74,18 @@ func (c *Cluster) NoteResponse(caller *access.Caller, resp *codec.Command) {
 }
 
 func (c *Cluster) loadUser(name string) (struct{}, error) {
-	found := false
+	found, unedited := false, 0
 	brokers, err := c.Home(c.ctx)
 	if err == nil {
-		found, err = askAny(c, brokers, func(addr string) (bool, error) { return c.copyUser(addr, name) })
+		found, err = askAny(c, brokers, func(addr string) (bool, error) {
+			found, err := c.copyUser(addr, name)
+			if errors.Is(err, errUnedited) {
+				if unedited++; unedited == len(brokers) {
+					return false, c.Access.Mirror(name, nil, nil)
+				}
+			}
+			return found, err
+		})
 	}
 	if err == nil && !found {
 		return struct{}{}, errNoSuchUser
@@ -90,7 +100,9 @@ func (c *Cluster) loadUser(name string) (struct{}, error) {
 func (c *Cluster) copyUser(addr, name string) (found bool, err error) {
 	get := func(code int, header, into any) (found bool, err error) {
 		resp, err := c.own.Do(c.ctx, addr, protocol.NewRequest(code, header))
-		if err != nil || len(resp.Body) == 0 {
+		if err == nil && resp.Lookup(protocol.UneditedField) != nil {
+			return false, errUnedited
+		} else if err != nil || len(resp.Body) == 0 {
 			return false, err
 		}
 		if body.Decode(resp.Body, into) != nil { // the error could quote a password
