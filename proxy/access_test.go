@@ -9,7 +9,6 @@ import (
 	"testing"
 
 	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"skylark/client"
@@ -342,45 +341,6 @@ func TestRetryKeepsOnlyPermittedLightQueues(t *testing.T) {
 			require.Contains(t, string(rec.Properties), "k\x01v\x02")
 		}
 	}
-}
-
-// SDKs repeat the request until it succeeds, so a denial would hold up the consumer for ever.
-func TestConsumerWithFewRightsCanGiveUpAnExpiredMessage(t *testing.T) {
-	t.Parallel()
-	s := newSystem(t, enforcing+" mappedFileSizeCommitLog=65536 commitLogMaxBytes=131072 cleanResourceInterval=10")
-	s.addAlice()
-	p := s.addProxy(enforcing)
-	sent, err := s.direct("a").send("a", "T", "")
-	require.NoError(t, err)
-	_, at, err := codec.ParseOffsetMsgID(sent.MsgIDs[0])
-	require.NoError(t, err)
-	for range 12 {
-		_, err = s.direct("a").send("a", "Secret", "padding\x01"+strings.Repeat("x", 20000))
-		require.NoError(t, err)
-	}
-	s.eventually(func() bool {
-		_, err := s.direct("a").ask(codec.ReqViewMessageByID, &codec.ViewMessageRequestHeader{Offset: at}, nil)
-		return err != nil
-	})
-
-	for via, addr := range map[string]string{"broker": s.addr("a"), "proxy": p.RemotingAddr()} {
-		sendBack := func(at codec.PhyOffset) *codec.Command {
-			resp, err := s.dial(addr, client.Options{Credentials: alice}).Call(t.Context(), addr, protocol.NewRequest(
-				codec.ReqConsumerSendMsgBack, &codec.ConsumerSendMsgBackRequestHeader{Offset: at, Group: "G"}))
-			require.NoError(t, err)
-			return resp
-		}
-		assert.Equal(t, protocol.Expired, protocol.CauseOf(sendBack(at)), via)
-		assert.Equal(t, codec.RespNoPermission, sendBack(1<<40).Code, via)
-	}
-	// Only a full disk deletes a message that is out for delivery, so a later one lends its receipt.
-	consumer := s.grpcClient(p, grpcclient.Options{Topic: "T", Group: "G", Credentials: alice})
-	require.NoError(t, s.grpcSend(p, alice, "T"))
-	handle := s.receiveOne(consumer).SystemProperties.GetReceiptHandle()
-	handle = fmt.Sprint(handle[:strings.LastIndexByte(handle, ' ')+1], int64(at))
-	require.NoError(t, grpcclient.Check(consumer.API.ForwardMessageToDeadLetterQueue(consumer.Context(s.Context()),
-		&pb.ForwardMessageToDeadLetterQueueRequest{Group: &pb.Resource{Name: "G"}, Topic: &pb.Resource{Name: "T"},
-			ReceiptHandle: handle})))
 }
 
 // A new replica group has no users until `broker join`, and its name may sort first.

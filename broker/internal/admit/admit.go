@@ -25,7 +25,6 @@ import (
 	"skylark/internal/protocol"
 	"skylark/internal/shared/access"
 	"skylark/internal/shared/reqtable"
-	"skylark/internal/shared/resperr"
 	"skylark/reactor/rpc"
 )
 
@@ -37,8 +36,6 @@ type Options struct {
 	Retries *retries.Filters
 	// Record reads the record of a queue at a log offset. It may wait for the disk.
 	Record func(at codec.PhyOffset) (codec.Record, bool)
-	// HasExpired is that of consume.Service.
-	HasExpired func(at codec.PhyOffset) bool
 	// DeletedBefore is that of the store.
 	DeletedBefore func(topic string) codec.PhyOffset
 	// ActsAsMaster reports that this slave serves POP in place of its master.
@@ -144,8 +141,6 @@ func (l *Layer) Authorize(c *access.Caller, code int, args any, mayWait bool) er
 		ok = ok || rec.PhyOffset < l.o.DeletedBefore(string(rec.Topic))
 		if ok && l.mayUse(c, &rec, a.Group, reqtable.Sub) {
 			return nil
-		} else if !ok && l.o.HasExpired(a.Offset) { // a client would repeat a denied request for ever
-			return resperr.Expired(a.Offset)
 		}
 		return c.DenyRecord(a.Offset, "message")
 	case *codec.EndTransactionHeader:
