@@ -113,7 +113,7 @@ func TestSwitchOutlastsACrashAtAnyStep(t *testing.T) {
 
 func TestOrderedQueueHasOneHolderThroughASwitch(t *testing.T) {
 	TwoSites(t, "", func(t *testing.T, source, target *Site) {
-		q := body.MessageQueue{Topic: "T", BrokerName: "broker-a"}
+		q := body.MessageQueue{Topic: "T", BrokerName: "broker-a", QueueID: 1} // ordered pops leave a locked queue alone
 		source.CreateGroup("g", func(g *body.SubscriptionGroupConfig) { g.ConsumeMessageOrderly = true })
 		source.SendN("T", 0, 1)
 		target.Mirror(routedCreation(source))
