@@ -47,9 +47,15 @@ type Options struct {
 	// FS and File are where owners are kept over a restart; without FS they are not.
 	FS   vfs.FS
 	File string
-	// InUse, if not nil, reports whether consumers that take no locks are working on a queue, so that nobody can have it
-	// yet. It is called with the table's lock, and must not wait.
-	InUse func(group string, q body.MessageQueue) bool
+	// Others may be nil. It is no func, because programs compare Options with ==.
+	Others Consumers
+}
+
+// Consumers are those that work on queues without locks.
+type Consumers interface {
+	// Delivering reports whether they are working on a queue, so that nobody can have it yet. It is called with the table's
+	// lock, and must not wait.
+	Delivering(group string, q body.MessageQueue) bool
 }
 
 // Request is what a client asks for or gives up.
@@ -132,7 +138,7 @@ func (m *RebalanceLockManager) Lock(r Request) (held []body.MessageQueue) {
 	for _, q := range r.Queues {
 		h := locks[q]
 		switch {
-		case (h == nil || m.expired(h, now)) && m.o.InUse != nil && m.o.InUse(r.Group, q):
+		case (h == nil || m.expired(h, now)) && m.o.Others != nil && m.o.Others.Delivering(r.Group, q):
 			continue
 		case h == nil:
 			if m.count >= MaxLocks || len(q.Topic) > maxNameBytes || len(q.BrokerName) > maxNameBytes {
