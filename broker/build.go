@@ -354,8 +354,8 @@ func (b *Broker) buildRemoting(h inside.Hooks) {
 	}
 	b.admit = admit.New(admit.Options{Config: b.o.Config, Self: b.self, Gate: b.cluster.Gate(), Retries: b.retries,
 		Record: b.manage.QueuedRecord, ActsAsMaster: b.receive.Engine().Acting, Standby: b.cluster.RefuseInStandby,
-		DeletedBefore: b.store.DeletedBefore,
-		Stalled:       func() bool { return h.PageCacheBusy() || b.store.TransientStorePoolDeficient() }})
+		DeletedBefore: b.store.DeletedBefore, HasExpired: b.consume.HasExpired,
+		Stalled: func() bool { return h.PageCacheBusy() || b.store.TransientStorePoolDeficient() }})
 	b.remoting = remoting.New(remoting.Options{
 		Config: b.o.Config, Log: b.log, Self: b.self, InFlight: b.inFlight, Durable: b.durable, Topics: b.topics,
 		Groups: b.groups, Cold: b.cold, Clients: b.clients, Delivery: b.delivery, Produce: b.produce,

@@ -81,9 +81,10 @@ func (s *system) addBroker(name, settings string) {
 
 // startBroker starts one with an empty store.
 func (s *system) startBroker(name, settings string) *broker.Broker {
-	b, err := broker.New(broker.Options{Listen: []string{"127.0.0.1:0"}, NewEngine: newEngine, Log: quiet,
-		Config: load(s.T, config.NewBrokerSet(), `brokerIP1=127.0.0.1 mappedFileSizeCommitLog=8388608 maxHashSlotNum=100
-			maxIndexNum=4000 mappedFileSizeConsumeQueue=60000 mappedFileSizeTimerLog=1048576 brokerFastFailureEnable=false
+	b, err := broker.New(broker.Options{Listen: []string{"127.0.0.1:0"}, ListenHA: "127.0.0.1:0", NewEngine: newEngine,
+		Log: quiet, Config: load(s.T, config.NewBrokerSet(), `brokerIP1=127.0.0.1 brokerIP2=127.0.0.1
+			mappedFileSizeCommitLog=8388608 maxHashSlotNum=100 maxIndexNum=4000
+			mappedFileSizeConsumeQueue=60000 mappedFileSizeTimerLog=1048576 brokerFastFailureEnable=false
 			enableMixedMessageType=true brokerName=`+name+" namesrvAddr="+s.namesrv+
 			" storePathRootDir="+s.TempDir()+" "+settings)})
 	require.NoError(s, err)

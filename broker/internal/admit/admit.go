@@ -25,6 +25,7 @@ import (
 	"skylark/internal/protocol"
 	"skylark/internal/shared/access"
 	"skylark/internal/shared/reqtable"
+	"skylark/internal/shared/resperr"
 	"skylark/reactor/rpc"
 )
 
@@ -36,6 +37,8 @@ type Options struct {
 	Retries *retries.Filters
 	// Record reads the record of a queue at a log offset. It may wait for the disk.
 	Record func(at codec.PhyOffset) (codec.Record, bool)
+	// HasExpired is that of consume.Service.
+	HasExpired func(at codec.PhyOffset) bool
 	// DeletedBefore is that of the store.
 	DeletedBefore func(topic string) codec.PhyOffset
 	// ActsAsMaster reports that this slave serves POP in place of its master.
@@ -103,6 +106,12 @@ func (l *Layer) Progress() error { return l.o.Standby() }
 // PopProgress is Progress for offsets that only pops use, and that only a broker which serves pops may move.
 func (l *Layer) PopProgress() error { return cmp.Or(l.Stay(codec.ReqPopMessage), l.Progress()) }
 
+// HasExpired reports whether a consumer may give up the message at a log offset without a retry. Only a master says so,
+// because a slave's log may begin later. It may wait for the disk.
+func (l *Layer) HasExpired(at codec.PhyOffset) bool {
+	return !l.o.Self.IsSlave() && l.o.Standby() == nil && l.o.HasExpired(at)
+}
+
 // Limited reports whether Limit can refuse a code.
 func Limited(code int) bool { return protocol.Is(code, protocol.Send) }
 
@@ -141,6 +150,8 @@ func (l *Layer) Authorize(c *access.Caller, code int, args any, mayWait bool) er
 		ok = ok || rec.PhyOffset < l.o.DeletedBefore(string(rec.Topic))
 		if ok && l.mayUse(c, &rec, a.Group, reqtable.Sub) {
 			return nil
+		} else if !ok && l.HasExpired(a.Offset) { // a client would repeat a denied request for ever
+			return resperr.Expired(a.Offset)
 		}
 		return c.DenyRecord(a.Offset, "message")
 	case *codec.EndTransactionHeader:

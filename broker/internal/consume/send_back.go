@@ -17,6 +17,7 @@ import (
 	"skylark/codec"
 	"skylark/internal/innerbatch"
 	"skylark/internal/protocol"
+	"skylark/internal/shared/resperr"
 	"skylark/store"
 )
 
@@ -84,11 +85,16 @@ func (svc *Service) findFailed(h *codec.ConsumerSendMsgBackRequestHeader) (iter.
 	case mirrors:
 		err = errors.New("it is one of the mirror's source")
 	case errors.Is(err, store.ErrNotFound) && h.Offset < svc.o.Store.MinPhyOffset():
-		return nil, &refusal.Error{Code: codec.RespSystemError, Cause: protocol.Expired,
-			Remark: fmt.Sprintf(protocol.SendBackRemark, h.Offset)}
+		return nil, resperr.Expired(h.Offset)
 	}
 	return nil, &refusal.Error{Code: codec.RespSystemError, Cause: protocol.Unreadable,
 		Remark: fmt.Sprintf(protocol.SendBackRemark+" (%v)", h.Offset, err)}
+}
+
+// HasExpired reports whether a send-back of a log offset would be refused as expired. It may wait for the disk.
+func (svc *Service) HasExpired(at store.PhyOffset) bool {
+	_, err := svc.findFailed(&codec.ConsumerSendMsgBackRequestHeader{Offset: at})
+	return resperr.CauseOf(err) == protocol.Expired
 }
 
 // isGeneratedID reports whether an id has the form that clients and brokers give theirs. RocketMQ ignores the id of a

@@ -62,9 +62,14 @@ func newestThatFit(records [][]byte) [][]byte {
 }
 
 func (p *queryProcessor) byOffset(r *rpc.Request, h *codec.ViewMessageRequestHeader) response {
-	record, err := p.manage.Message(h.Offset, r.Cmd.Get(protocol.HiddenTooField) != "" && p.guard.caller(r).Unrestricted())
+	hiddenToo := r.Cmd.Get(protocol.HiddenTooField) != "" && p.guard.caller(r).Unrestricted()
+	record, err := p.manage.Message(h.Offset, hiddenToo)
 	if err != nil {
-		return failuref(codec.RespSystemError, "can not find message by the offset, %d", h.Offset)
+		resp := failuref(codec.RespSystemError, "can not find message by the offset, %d", h.Offset)
+		if hiddenToo && p.guard.o.Admit.HasExpired(h.Offset) { // a proxy authorizes a send-back
+			return resp.with(protocol.CauseField, string(protocol.Expired))
+		}
+		return resp
 	}
 	if r.Cmd.Version > codec.Version550 && h.Topic != "" && !belongsTo(record, h.Topic) { // older tools may name any topic
 		return failuref(codec.RespNoPermission, "the message at %d is not one of the topic %s", h.Offset, h.Topic)

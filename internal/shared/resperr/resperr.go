@@ -3,7 +3,9 @@ package resperr
 
 import (
 	"errors"
+	"fmt"
 
+	"skylark/codec"
 	"skylark/internal/protocol"
 	"skylark/internal/wording"
 )
@@ -32,6 +34,11 @@ func Newf(code int, format string, args ...any) error {
 
 // Wrap returns an *Error with the text and message ids of cause, which errors.Is does not see.
 func Wrap(code int, cause error) error { return &Error{Code: code, Remark: cause.Error(), text: cause} }
+
+// Expired returns the refusal of a send-back whose message has left the log.
+func Expired(at codec.PhyOffset) error {
+	return &Error{Code: codec.RespSystemError, Cause: protocol.Expired, Remark: fmt.Sprintf(protocol.SendBackRemark, at)}
+}
 
 // CauseOf returns the Cause of an *Error, and "" for any other error.
 func CauseOf(err error) protocol.Cause {

@@ -22,6 +22,7 @@ import (
 	"skylark/internal/shared/access"
 	"skylark/internal/shared/backend"
 	"skylark/internal/shared/remote"
+	"skylark/internal/shared/resperr"
 	"skylark/proxy/internal/upstream"
 )
 
@@ -237,7 +238,8 @@ func (b *Backend) EndTransaction(ctx context.Context, c *backend.Call, broker st
 // denial records a refusal of access control. ACL 1.0 uses SYSTEM_ERROR for that. Other errors pass unchanged.
 func denial(c *backend.Call, err error) error {
 	p, ok := c.Principal.(*access.Principal)
-	if code := upstream.Code(err); !ok || code != codec.RespSystemError && code != codec.RespNoPermission {
+	if code := upstream.Code(err); !ok || code != codec.RespSystemError && code != codec.RespNoPermission ||
+		resperr.CauseOf(err) == protocol.Expired {
 		return err
 	}
 	return p.Record(backend.Errorf(codec.RespNoPermission, "%v", err))

@@ -143,9 +143,13 @@ func (c *Cluster) AuthorizeSendBack(ctx context.Context, caller *access.Caller, 
 // AuthorizeEnd checks that a caller may publish the half message that it commits or rolls back.
 func (c *Cluster) AuthorizeEnd(ctx context.Context, caller *access.Caller, broker string,
 	h *codec.EndTransactionRequestHeader) error {
-	return c.authorizeRecord(ctx, caller, broker, h.CommitLogOffset, func(rec *codec.Record) bool {
+	err := c.authorizeRecord(ctx, caller, broker, h.CommitLogOffset, func(rec *codec.Record) bool {
 		return caller.MayEnd(rec, h.TranStateTableOffset)
 	})
+	if resperr.CauseOf(err) == protocol.Expired {
+		return caller.DenyRecord(h.CommitLogOffset, "message")
+	}
+	return err
 }
 
 // authorizeRecord reads the record at an offset that a client chose. A Java broker would act on it with the proxy's rights.

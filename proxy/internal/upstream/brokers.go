@@ -204,7 +204,8 @@ func (c *Cluster) Connect(ctx context.Context, via *client.Client, name string) 
 	return conn, Refusal(err)
 }
 
-// Record reads the record at a log offset of a broker, with the proxy's rights. It returns nil if there is none.
+// Record reads the record at a log offset of a broker, with the proxy's rights. It returns nil if there is none, with
+// resperr.Expired if the broker says so.
 func (c *Cluster) Record(ctx context.Context, broker string, at codec.PhyOffset) (*codec.Record, error) {
 	conn, err := c.Connect(ctx, c.own, broker)
 	if err != nil {
@@ -218,6 +219,8 @@ func (c *Cluster) Record(ctx context.Context, broker string, at codec.PhyOffset)
 	}
 	if resp.Code == codec.RespSystemBusy {
 		return nil, resperr.New(resp.Code, resp.Remark)
+	} else if protocol.CauseOf(resp) == protocol.Expired {
+		return nil, resperr.Expired(at)
 	}
 	if rec, err := codec.ParseRecord(resp.Body, false); err == nil && rec.PhyOffset == at {
 		return &rec, nil
