@@ -172,7 +172,7 @@ func (a *Admin) TimeSpan(topicName, groupName string) (*body.QueryConsumeTimeSpa
 	}
 	st, now := a.o.Store, a.o.Clock.Millis()
 	answer := &body.QueryConsumeTimeSpanBody{ConsumeTimeSpanSet: []*body.QueueTimeSpan{}}
-	for id := range t.Config.WriteQueueNums {
+	for id := range max(t.Config.ReadQueueNums, t.Config.WriteQueueNums) {
 		lo, hi := st.MinOffset(topicName, id), st.MaxOffset(topicName, id)
 		q := a.queue(topicName, id)
 		span := &body.QueueTimeSpan{MessageQueue: &q, MinTimeStamp: st.StoreTimeOf(topicName, id, lo),

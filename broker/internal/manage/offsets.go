@@ -163,9 +163,11 @@ func (svc *Service) offsetAt(topicName string, id int32, timestamp int64) codec.
 // resetInClients computes the offsets that the members must adopt. Without IsForce an offset only moves back.
 func (svc *Service) resetInClients(h *codec.ResetOffsetRequestHeader, t *topic.Topic) (*Reset, error) {
 	table := map[body.MessageQueue]codec.QueueOffset{}
-	for id := range t.Config.WriteQueueNums {
+	for id := range max(t.Config.ReadQueueNums, t.Config.WriteQueueNums) {
 		now, ok := svc.o.Offsets.Query(h.Group, t.Name, id)
-		if !ok {
+		if !ok && id >= min(t.Config.ReadQueueNums, t.Config.WriteQueueNums) { // it is being added or removed
+			continue
+		} else if !ok {
 			return nil, refusal.Newf(codec.RespSystemError, "THe consumer group <%s> not exist", h.Group) // sic
 		}
 		at := svc.offsetAt(t.Name, id, h.Timestamp)

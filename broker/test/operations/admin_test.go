@@ -95,6 +95,39 @@ func TestResetInTheBroker(t *testing.T) {
 	})
 }
 
+func TestResetInTheClientsCoversTheQueuesThatAreRead(t *testing.T) {
+	for name, c := range map[string]struct{ read, write, begun int32 }{
+		"a queue is being drained":       {3, 1, 2},
+		"a queue is written, but unread": {2, 3, 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				b := Virtual(t, "useServerSideResetOffset=false\n")
+				b.CreateTopic("T", c.begun, 6)
+				b.CreateGroup("G", nil)
+				want := map[body.MessageQueue]codec.QueueOffset{}
+				for id := range c.begun {
+					b.SendN("T", int(id), 2)
+					b.Commit("G", "T", id, 2)
+					want[b.Self.Queue("T", id)] = 0
+				}
+				b.MustCall(codec.ReqUpdateAndCreateTopic, &codec.CreateTopicRequestHeader{Topic: "T", ReadQueueNums: c.read,
+					WriteQueueNums: c.write, Perm: 6, TopicFilterType: "SINGLE_TAG", DefaultTopic: codec.AutoCreateTopicKey}, nil)
+				b.Dial().Beat("c1", Consumer(t, "G", 1, "T *"))
+				answer := b.ResetOffset(func(h *codec.ResetOffsetRequestHeader) { h.Timestamp = 0 })
+				require.Equal(t, codec.RespSuccess, answer.Code, answer.Remark)
+				var table body.ResetOffsetBody
+				require.NoError(t, body.Decode(answer.Body, &table))
+				require.EqualValues(t, want, table.OffsetTable)
+
+				var spans body.QueryConsumeTimeSpanBody
+				b.MustCall(codec.ReqQueryConsumeTimeSpan, &codec.QueryConsumeTimeSpanRequestHeader{Topic: "T", Group: "G"}, &spans)
+				require.Len(t, spans.ConsumeTimeSpanSet, 3)
+			})
+		})
+	}
+}
+
 // With useServerSideResetOffset=false the members are told, and the offsets move only backwards without
 // force.
 func TestResetInTheClients(t *testing.T) {
