@@ -1,7 +1,6 @@
 package newqueues
 
 import (
-	"maps"
 	"strings"
 	"sync"
 
@@ -13,20 +12,24 @@ import (
 // on sending here, so the group must start where the queues ended at its first attempt. The entries stay in memory, because
 // a user without rights must not be able to store anything.
 
-// maxDenied bounds the pairs of a group and a topic that are remembered.
-const maxDenied = 4096
+// These bound the pairs of a group and a topic that are remembered.
+const maxDenied, maxDeniedPerUser = 16384, 4096
 
 // denials has the consumers that access control has denied within newFor.
 type denials struct {
 	mu    sync.Mutex
 	spans map[stale.Subscriber]span
+	users map[string]int // how many spans each has begun
 }
 
 // span has the times in ms of a first and a last denial.
-type span struct{ first, last int64 }
+type span struct {
+	first, last int64
+	user        string // of the first
+}
 
 // Denied is told that a known user was not allowed to consume a topic. It does not wait, and keeps no argument.
-func (svc *Service) Denied(group, name string) {
+func (svc *Service) Denied(user, group, name string) {
 	if len(group) > codec.MaxRetryTopicLength || !svc.isOrdinary(name) {
 		return
 	}
@@ -35,11 +38,14 @@ func (svc *Service) Denied(group, name string) {
 	defer d.mu.Unlock()
 	s, known := d.spans[stale.Subscriber{Group: group, Topic: name}]
 	if !known {
-		s.first = now
+		if len(d.spans) >= maxDenied || d.users[user] >= maxDeniedPerUser {
+			return
+		}
+		s = span{first: now, user: strings.Clone(user)}
+		d.users[s.user]++
 	}
-	if known || len(d.spans) < maxDenied {
-		d.spans[stale.Subscriber{Group: strings.Clone(group), Topic: strings.Clone(name)}] = span{s.first, now}
-	}
+	s.last = now
+	d.spans[stale.Subscriber{Group: strings.Clone(group), Topic: strings.Clone(name)}] = s
 }
 
 // MayOwe reports whether OwedFrom can have an offset for a group. It does not wait.
@@ -58,7 +64,14 @@ func (d *denials) since(s stale.Subscriber) int64 {
 func (d *denials) forget(match func(stale.Subscriber, span) bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	maps.DeleteFunc(d.spans, match)
+	for who, s := range d.spans {
+		if match(who, s) {
+			delete(d.spans, who)
+			if d.users[s.user]--; d.users[s.user] == 0 {
+				delete(d.users, s.user)
+			}
+		}
+	}
 }
 
 func (svc *Service) expireDenials() {

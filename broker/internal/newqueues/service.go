@@ -77,7 +77,7 @@ type Service struct {
 // New returns a Service, which does nothing until Run.
 func New(o Options) *Service {
 	return &Service{o: o, wake: make(chan struct{}, 1), changed: map[string]bool{}, open: map[string][]string{},
-		peers: map[string]*peer{}, denied: denials{spans: map[stale.Subscriber]span{}}}
+		peers: map[string]*peer{}, denied: denials{spans: map[stale.Subscriber]span{}, users: map[string]int{}}}
 }
 
 // Changed is told of topics that were created or changed. It does not wait.

@@ -92,7 +92,7 @@ func (g guard) check(r *rpc.Request, row *reqtable.Row, args any) bool {
 	c, err := g.identify(r)
 	if err == nil && !c.Unrestricted() {
 		if err = g.authorize(r, c, row, args); err != nil {
-			g.noteDenied(args)
+			g.noteDenied(c.Name(), args)
 		}
 	}
 	if err != nil {
@@ -108,12 +108,12 @@ func (g guard) check(r *rpc.Request, row *reqtable.Row, args any) bool {
 }
 
 // noteDenied reports the requests with which a clustering consumer begins.
-func (g guard) noteDenied(args any) {
+func (g guard) noteDenied(user string, args any) {
 	switch a := args.(type) {
 	case *codec.QueryConsumerOffsetRequestHeader:
-		g.o.Denied(a.ConsumerGroup, a.Topic)
+		g.o.Denied(user, a.ConsumerGroup, a.Topic)
 	case *codec.PopMessageRequestHeader:
-		g.o.Denied(a.ConsumerGroup, a.Topic)
+		g.o.Denied(user, a.ConsumerGroup, a.Topic)
 	case *body.HeartbeatData:
 		for _, cd := range a.ConsumerDataSet {
 			if cd == nil || cd.MessageModel == body.Broadcasting {
@@ -121,7 +121,7 @@ func (g guard) noteDenied(args any) {
 			}
 			for _, sub := range cd.SubscriptionDataSet {
 				if sub != nil {
-					g.o.Denied(cd.GroupName, sub.Topic)
+					g.o.Denied(user, cd.GroupName, sub.Topic)
 				}
 			}
 		}

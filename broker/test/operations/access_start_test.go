@@ -32,6 +32,29 @@ func TestOldJavaConsumerKeepsItsOffsetWhileItsGroupIsDenied(t *testing.T) {
 	})
 }
 
+func TestDenialsOfOneUserLeaveRoomForThoseOfOthers(t *testing.T) {
+	twoBrokers(t, "", func(f *fleet) {
+		f.b.CreateTopic("T", 1, 6)
+		f.b.MustSend("T", 0, "", "old")
+		f.later()
+		Elapse(time.Minute)
+		f.beginOnA("new")
+		deny := func(u *Peer, group string) {
+			Forbidden(f, u.Call(codec.ReqQueryConsumerOffset,
+				&codec.QueryConsumerOffsetRequestHeader{ConsumerGroup: group, Topic: "T"}, nil))
+		}
+		u, noisy := f.b.AddUser("u"), f.b.AddUser("noisy")
+		for i := range 8400 {
+			if deny(noisy, fmt.Sprint("random", i)); i == 4200 {
+				deny(u, "new")
+			}
+		}
+		f.b.MustSend("T", 0, "", "m")
+		Elapse(10 * time.Minute)
+		require.Equal(f, []string{"m"}, beginPulling(f, "new", 0, true))
+	})
+}
+
 func TestGroupThatABrokerDeniesAtItsStartMissesNothingThere(t *testing.T) {
 	for name, denied := range map[string]func(u *Peer) *codec.Command{
 		"heartbeat": func(u *Peer) *codec.Command {
