@@ -100,6 +100,11 @@ func (s *Session) ListGroups(ctx context.Context, a *GroupListArgs) (*GroupPage,
 		topics = s.TopicNames(ctx, true)
 	}
 	lists, err := s.groupLists(ctx)
+	brief, cancel := context.WithTimeout(ctx, memberTimeout) // a silent name server must not hold up the page
+	defer cancel()
+	for _, name := range s.absentBrokers(brief, codec.SelfTestTopic) { // every broker has that topic
+		s.warnf("the lag leaves out %s, which is down", name)
+	}
 	byName, page := map[string]*GroupSummary{}, &GroupPage{}
 	for _, r := range lists {
 		for _, part := range r.Value.groups {

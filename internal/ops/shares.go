@@ -32,13 +32,21 @@ func (s *Session) askShares(ctx context.Context, topic string) map[string]livene
 
 // warnOfAbsent names the brokers that a change of a whole topic leaves out, because they have left the name servers.
 func (s *Session) warnOfAbsent(ctx context.Context, topic string) {
+	for _, name := range s.absentBrokers(ctx, topic) {
+		s.warnf("%s has queues of topic %s, but is down; repeat this for it when it is back", name, topic)
+	}
+}
+
+// absentBrokers returns the names of the brokers that have queues of a topic, and have left the name servers.
+func (s *Session) absentBrokers(ctx context.Context, topic string) (names []string) {
 	listed, err := s.Brokers(ctx)
 	if err != nil || s.Cluster != "" || s.Broker != "" {
-		return
+		return nil
 	}
 	for name, share := range s.rememberedShares(ctx, topic) {
 		if share.Queues > 0 && !share.Drained && !slices.ContainsFunc(listed, func(b Broker) bool { return b.Name == name }) {
-			s.warnf("%s has queues of topic %s, but is down; repeat this for it when it is back", name, topic)
+			names = append(names, name)
 		}
 	}
+	return names
 }

@@ -71,6 +71,29 @@ func TestDiagnosisMissesABrokerThatWasNotRetiredUntilItIsWiped(t *testing.T) {
 	})
 }
 
+func TestGroupListNamesABrokerThatIsDown(t *testing.T) {
+	for name, want := range map[string][]string{"down": {"the lag leaves out broker-b, which is down"}, "retired": nil} {
+		t.Run(name, func(t *testing.T) {
+			twoBrokers(t, "", func(f *fleet) {
+				warnings := func() []string {
+					_, err := f.plan("group list", "")
+					require.NoError(f, err)
+					list, _ := f.last.Warnings()
+					return list
+				}
+				f.must("broker join", "name=broker-b grace=0s")
+				require.Empty(f, warnings())
+				if name == "retired" {
+					f.must("broker retire", "name=broker-b grace=0s")
+				}
+				f.b.HangUpAndStop()
+				Elapse(2 * time.Second)
+				require.ElementsMatch(f, want, warnings())
+			})
+		})
+	}
+}
+
 func TestDiagnosisNamesABrokerThatFailsWhileItWatches(t *testing.T) {
 	twoBrokers(t, "", func(f *fleet) {
 		f.b.CreateTopic("T", 1, 6)
