@@ -78,7 +78,8 @@ func (b *Broker) loadTables(fs vfs.FS, configDir string, levels schedule.Levels,
 	b.roster = roster.Open(b.o.FS, configDir, b.log)
 	b.resets = resets.Open(b.o.FS, configDir, b.offsets, b.o.Clock, b.log)
 	b.locks = lock.New(lock.Options{Clock: b.o.Clock, Log: b.log, MaxLive: tasks.Millis(b.o.Config.Own().LockMaxLiveTime),
-		FS: b.o.FS, File: path.Join(configDir, "queueLocks.json"), Others: poppers{b}})
+		FS: b.o.FS, File: path.Join(configDir, "queueLocks.json"),
+		Others: poppers(func(group string, q body.MessageQueue) bool { return b.receive.Delivering(group, q) })})
 	b.modes = pop.NewModeManager(b.o.FS, configDir, b.log)
 	b.producers = conn.NewProducerManager(b.o.Clock)
 	b.requesters = reply.NewRequesters()
@@ -167,9 +168,7 @@ func (t *tables) consumed(visit func(topic string, queueID int32, next store.Que
 	}
 }
 
-// poppers are the consumers that take no queue locks. The service that knows them is made after the table of locks.
-type poppers struct{ b *Broker }
+// poppers implements lock.Consumers. The service that knows them is made after the table of locks.
+type poppers func(group string, q body.MessageQueue) bool
 
-func (p poppers) Delivering(group string, q body.MessageQueue) bool {
-	return p.b.receive.Delivering(group, q)
-}
+func (p poppers) Delivering(group string, q body.MessageQueue) bool { return p(group, q) }
