@@ -2,6 +2,7 @@ package remoting
 
 import (
 	"cmp"
+	"strconv"
 
 	"skylark/broker/internal/cluster"
 	"skylark/codec"
@@ -72,13 +73,16 @@ func (p *userProcessor) delete(r *rpc.Request, h *codec.UserRequestHeader) respo
 }
 
 func (p *userProcessor) get(r *rpc.Request, h *codec.UserRequestHeader) response {
+	unedited, all := p.access.Unedited(h.Username)
 	info, err := p.access.User(p.guard.caller(r), h.Username)
 	if info == nil && err == nil {
-		if err = p.guard.o.Self.CheckTables(); err == nil && p.access.Unedited() {
-			return response{}.with(protocol.UneditedField, "true")
-		}
+		err = p.guard.o.Self.CheckTables()
 	}
-	return optionalJSON(info, info != nil, err)
+	resp := optionalJSON(info, info != nil, err)
+	if err == nil && unedited {
+		return resp.with(protocol.UneditedField, strconv.FormatBool(all))
+	}
+	return resp
 }
 
 func (p *userProcessor) list(r *rpc.Request, h *codec.ListUsersRequestHeader) response {

@@ -11,6 +11,7 @@ import (
 	. "skylark/broker/internal/brokertest"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/protocol"
 	"skylark/internal/signature"
 )
 
@@ -34,6 +35,22 @@ func TestReplicationWithAccessControl(t *testing.T) {
 		h := &codec.TopicRequestHeader{Topic: "Pushed"}
 		Permitted(t, survivor.As("kept").Call(codec.ReqGetTopicConfig, h, nil))
 		Forbidden(t, survivor.As("gone").Call(codec.ReqGetTopicConfig, h, nil))
+	})
+}
+
+// A proxy asks the next replica group for a user that this one has never had, but not for one that it has deleted.
+func TestSuccessorTellsDeletedUsersFromUnknownOnes(t *testing.T) {
+	inBothModes(t, ACLConf, func(t *testing.T, p *ReplicaPair) {
+		p.Master.AddUser("gone", "Topic:* Get")
+		p.Master.MustCall(codec.ReqAuthDeleteUser, &codec.UserRequestHeader{Username: "gone"}, nil)
+		p.Master.AddUser("last", "Topic:* Get")
+		survivor := p.Slave
+		survivor.AwaitUser("last", true)
+		p.FailOver()
+		for name, want := range map[string]string{"gone": "", "unknown": "false"} {
+			resp := survivor.MustCall(codec.ReqAuthGetUser, &codec.UserRequestHeader{Username: name}, nil)
+			require.Equal(t, want, resp.Get(protocol.UneditedField), name)
+		}
 	})
 }
 

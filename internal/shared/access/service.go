@@ -65,6 +65,7 @@ type Service struct {
 type snapshot struct {
 	version  int64 // of the user table
 	accounts map[string]*account
+	changed  []string      // see table.Changed
 	trusted  acl.Addresses // ACL 1.0: these need no account
 }
 

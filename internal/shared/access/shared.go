@@ -22,6 +22,7 @@ import (
 const (
 	idEntry        = "id"
 	versionEntry   = "version"
+	changedEntry   = "changed"
 	userPrefix     = "u/"
 	passwordPrefix = "p/"
 )
@@ -136,6 +137,11 @@ func (s *Service) groupPasswords(state *snapshot) []string {
 // blank reports whether the table has never had a user.
 func (state *snapshot) blank() bool { return state.version == 0 && len(state.accounts) == 0 }
 
+// changedLabel ties changedEntry to a version, because a master of an earlier release would leave an outdated one in place.
+func (state *snapshot) changedLabel() string {
+	return changedEntry + strconv.FormatInt(state.version, 10)
+}
+
 // entries returns the shared entries. mu is held.
 func (s *Service) entries() tablelog.Entries {
 	state := s.state.Load()
@@ -145,6 +151,10 @@ func (s *Service) entries() tablelog.Entries {
 	secret := s.ring.keys[0].Secret
 	id, c := keyID(secret), cipherOf(secret)
 	e := tablelog.Entries{idEntry: []byte(id), versionEntry: c.seal(versionEntry, strconv.AppendInt(nil, state.version, 10))}
+	if state.changed != nil {
+		data, _ := json.Marshal(state.changed) // it was encoded for users.json
+		e[changedEntry] = c.seal(state.changedLabel(), data)
+	}
 	for _, password := range s.groupPasswords(state) {
 		key, c := passwordEntry(password, id)
 		e[key] = c.seal(key, []byte(secret))
@@ -182,6 +192,9 @@ func (s *Service) decodeEntries(c entryCipher, e, own tablelog.Entries) (*snapsh
 	state, present := &snapshot{accounts: map[string]*account{}}, s.state.Load()
 	if state.version, err = strconv.ParseInt(string(version), 10, 64); err != nil {
 		return nil, err
+	}
+	if data, err := c.open(state.changedLabel(), e[changedEntry]); err != nil || json.Unmarshal(data, &state.changed) != nil {
+		state.changed = nil
 	}
 	for key, sealed := range e {
 		name, isUser := strings.CutPrefix(key, userPrefix)

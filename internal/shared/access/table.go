@@ -8,6 +8,7 @@ import (
 	"maps"
 	"path"
 	"slices"
+	"strings"
 
 	"skylark/client"
 	"skylark/codec/body"
@@ -21,6 +22,8 @@ const (
 	maxTableBytes = 12 << 20
 	// Versions below firstEditedVersion belong to tables that no master has edited. Later versions are times in ms.
 	firstEditedVersion = 1 << 20
+	// maxChanged bounds table.Changed.
+	maxChanged = 256
 )
 
 // table is the form in which users are stored and replicated.
@@ -28,6 +31,9 @@ type table struct {
 	Format  int    `json:"format"`
 	Version int64  `json:"version"`
 	Users   []user `json:"users"`
+	// Changed names the users that a request has deleted, or changed and left without policies. It is nil if they are not
+	// known, because they were too many or an earlier release has written the table.
+	Changed []string `json:"changed,omitzero"`
 }
 
 type user struct {
@@ -40,8 +46,34 @@ type user struct {
 	Attributes map[string]string `json:"attributes,omitempty"`
 }
 
-// Unedited reports whether nobody has ever changed the users, as on a new broker.
-func (s *Service) Unedited() bool { return s.state.Load().version < firstEditedVersion }
+// Unedited reports whether a user is missing or has no policies without anybody having decided that, as on a new broker.
+// all reports that nobody has changed any user.
+func (s *Service) Unedited(name string) (unedited, all bool) {
+	state := s.state.Load()
+	a, changed := state.accounts[name], state.knownChanges()
+	return (a == nil || len(a.Policies) == 0) && changed != nil && !slices.Contains(changed, name),
+		state.version < firstEditedVersion
+}
+
+func (state *snapshot) knownChanges() []string {
+	if state.changed == nil && state.version < firstEditedVersion {
+		return []string{}
+	}
+	return state.changed
+}
+
+// noteEdit updates changed, before a user is replaced by u, which is zero for a deletion.
+func (state *snapshot) noteEdit(name string, u *user) {
+	state.changed = state.knownChanges()
+	created := state.accounts[name] == nil && u.Name != ""
+	switch {
+	case created, len(u.Policies) > 0, state.changed == nil, slices.Contains(state.changed, name):
+	case len(state.changed) < maxChanged && len(name) <= maxTextBytes:
+		state.changed = append(slices.Clip(state.changed), strings.Clone(name))
+	default:
+		state.changed = nil
+	}
+}
 
 func (s *Service) tablePath() string { return path.Join(s.dir, "users.json") }
 
@@ -53,7 +85,7 @@ func (state *snapshot) sorted() (users []user) {
 }
 
 func (state *snapshot) encode() ([]byte, error) {
-	data, err := json.Marshal(table{tableFormat, state.version, state.sorted()})
+	data, err := json.Marshal(table{tableFormat, state.version, state.sorted(), state.changed})
 	if len(data) > maxTableBytes {
 		return nil, fmt.Errorf("users and policies would take more than %d MiB", maxTableBytes>>20)
 	}
@@ -65,7 +97,7 @@ func decodeTable(data []byte) (state *snapshot, err error) {
 	if json.Unmarshal(data, &t) != nil || t.Format != tableFormat {
 		return nil, fmt.Errorf("the user table is damaged or not in format %d", tableFormat)
 	}
-	state = &snapshot{version: t.Version, accounts: make(map[string]*account, len(t.Users))}
+	state = &snapshot{version: t.Version, changed: t.Changed, accounts: make(map[string]*account, len(t.Users))}
 	for _, u := range t.Users {
 		if err := state.add(u); err != nil {
 			return nil, err

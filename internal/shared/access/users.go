@@ -57,6 +57,7 @@ func (s *Service) edit(c *Caller, name string, change func(u *user) error) error
 	if u.Super && !c.IsSuper() {
 		return errNeedsSuper
 	}
+	next.noteEdit(name, &u)
 	next.accounts = maps.Clone(next.accounts)
 	if u.Name == "" {
 		delete(next.accounts, name)
