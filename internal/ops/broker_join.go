@@ -58,21 +58,29 @@ func (run *joining) add(action string, req *codec.Command) {
 }
 
 func (run *joining) planGroups() error {
-	first := map[string]*holdings{}
+	// A consumer or a proxy that has found a new broker may have created its group there, with the defaults.
+	configured := func(g *body.SubscriptionGroupConfig) bool {
+		return g != nil && differences(groupSpecOf(body.NewSubscriptionGroupConfig(g.GroupName)), groupSpecOf(g)) != ""
+	}
+	models := map[string]*holdings{}
 	for _, h := range run.others {
-		for _, name := range slices.DeleteFunc(sortedKeys(h.groups), insight.IsOwnGroup) {
-			spec := groupSpecOf(h.groups[name])
-			if model := first[name]; model != nil {
-				run.compare(phrasef("group %s", name), model, h, differences(groupSpecOf(model.groups[name]), spec))
-				continue
+		for name, g := range h.groups {
+			if old := models[name]; old == nil || configured(g) && !configured(old.groups[name]) {
+				models[name] = h
 			}
-			// A consumer that has found the broker may have created its group with the defaults.
-			first[name] = h
-			old, plain := run.own.groups[name], groupSpecOf(body.NewSubscriptionGroupConfig(name))
-			if old != nil && differences(plain, groupSpecOf(old)) != "" {
-				run.compare(phrasef("group %s", name), run.own, h, differences(groupSpecOf(old), spec))
-			} else if err := run.s.planGroup(run.plan, run.own.Broker, &spec, old); err != nil {
-				return err
+		}
+	}
+	for _, name := range slices.DeleteFunc(sortedKeys(models), insight.IsOwnGroup) {
+		model, what := models[name], phrasef("group %s", name)
+		spec := groupSpecOf(model.groups[name])
+		if old := run.own.groups[name]; configured(old) {
+			run.compare(what, run.own, model, differences(groupSpecOf(old), spec))
+		} else if err := run.s.planGroup(run.plan, run.own.Broker, &spec, old); err != nil {
+			return err
+		}
+		for _, h := range run.others {
+			if g := h.groups[name]; g != nil {
+				run.compare(what, model, h, differences(spec, groupSpecOf(g)))
 			}
 		}
 	}

@@ -2,10 +2,12 @@ package ops
 
 import (
 	"context"
+	"maps"
 	"slices"
 
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/protocol"
 	"skylark/internal/shared/insight"
 )
 
@@ -37,7 +39,7 @@ func (s *Session) accountsOf(ctx context.Context, b Broker) (*accounts, error) {
 }
 
 func (run *joining) planAccounts(ctx context.Context) error {
-	models := map[string]*accounts{}
+	var all []*accounts
 	for _, h := range run.others {
 		for _, key := range []string{keyAuthentication, "authorizationEnabled", "aclEnable"} {
 			if h.settings[key] == "true" && run.own.settings[key] != "true" {
@@ -53,16 +55,11 @@ func (run *joining) planAccounts(ctx context.Context) error {
 		} else if err != nil {
 			return err
 		}
-		for name, u := range a.users {
-			if first := models[name]; first == nil {
-				models[name] = a
-			} else if first.users[name].UserInfo != u.UserInfo {
-				run.s.warnf("user %s is as on %s; on %s it differs", name, first.from.Name, h.Name)
-			}
-		}
+		all = append(all, a)
 	}
+	models, err := run.userModels(ctx, all)
 	if len(models) == 0 {
-		return nil
+		return err
 	}
 	holders, err := run.s.AccountHolders(ctx)
 	for _, b := range slices.DeleteFunc(holders, func(b Broker) bool { return b.Name != run.Name }) {
@@ -77,6 +74,49 @@ func (run *joining) planAccounts(ctx context.Context) error {
 		}
 	}
 	return err
+}
+
+// userModels returns the broker to copy each user from.
+func (run *joining) userModels(ctx context.Context, all []*accounts) (map[string]*accounts, error) {
+	users, models := map[string]insight.User{}, map[string]*accounts{}
+	for _, a := range all {
+		maps.Copy(users, a.users)
+	}
+	for _, name := range sortedKeys(users) {
+		model, err := run.decides(ctx, name, all)
+		if err != nil {
+			return nil, err
+		}
+		used, exists := model.users[name]
+		if !exists {
+			run.s.warnf("user %s is left out: it may have been deleted, since %s lacks it", name, model.from.Name)
+			continue
+		}
+		models[name] = model
+		for _, a := range all {
+			if u, ok := a.users[name]; ok && u.UserInfo != used.UserInfo {
+				run.s.warnf("user %s is as on %s; on %s it differs", name, model.from.Name, a.from.Name)
+			}
+		}
+	}
+	return models, nil
+}
+
+// decides returns the broker that a proxy would take a user from, or believe that the user is deleted.
+func (run *joining) decides(ctx context.Context, name string, all []*accounts) (first *accounts, _ error) {
+	for _, a := range all {
+		if len(all) == 1 || len(a.policies[userPrefix+name].Policies) > 0 {
+			return a, nil
+		}
+		resp, err := run.s.Call(ctx, a.from, Request(codec.ReqAuthGetUser, &codec.UserRequestHeader{Username: name}))
+		if err != nil || resp.Lookup(protocol.UneditedField) == nil {
+			return a, err
+		}
+		if _, ok := a.users[name]; ok && first == nil {
+			first = a
+		}
+	}
+	return first, nil
 }
 
 // planUser adds the policies in one request, so that nothing is allowed before its exceptions are known.
