@@ -120,7 +120,7 @@ func (s *session) askAny(r *request) {
 	s.groups.add(func() {
 		var brokers []string
 		if _, topic := r.destination(); topic != "" {
-			brokers, _ = s.cluster.BrokersOf(s.ctx, topic)
+			brokers = s.cluster.ReadableAt(s.ctx, topic) // a new broker gets the request modes before it is opened
 		}
 		if brokers == nil {
 			brokers = s.allBrokers()

@@ -23,8 +23,6 @@ const failureLogInterval = 10 * time.Second
 
 var (
 	errNoSuchUser = missing{errors.New("no such user")}
-	// errUnedited is the answer of a broker that has not been given the cluster's users yet.
-	errUnedited = resperr.New(codec.RespServiceNotAvailable, "the broker has only the users of its configuration")
 	// errUserLookup goes to a client that is not authenticated yet, so it gives no details.
 	errUserLookup = resperr.New(codec.RespServiceNotAvailable, "the proxy cannot read users from the brokers; see its log")
 )
@@ -73,57 +71,56 @@ func (c *Cluster) NoteResponse(caller *access.Caller, resp *codec.Command) {
 	}
 }
 
-func (c *Cluster) loadUser(name string) (struct{}, error) {
-	found, unedited := false, 0
+// userCopy is a user as one broker has it. It is zero if the broker has none.
+type userCopy struct {
+	user   *insight.User
+	policy body.ACLInfo
+}
+
+func (c *Cluster) loadUser(name string) (w weight, err error) {
+	var u userCopy
 	brokers, err := c.Home(c.ctx)
 	if err == nil {
-		found, err = askAny(c, brokers, func(addr string) (bool, error) {
-			found, err := c.copyUser(addr, name)
-			if errors.Is(err, errUnedited) {
-				if unedited++; unedited == len(brokers) {
-					return false, c.Access.Mirror(name, nil, nil)
-				}
-			}
-			return found, err
-		})
+		u, w, err = askBest(c, brokers, func(addr string) (userCopy, weight, error) { return c.readUser(addr, name) })
 	}
-	if err == nil && !found {
-		return struct{}{}, errNoSuchUser
+	// While a broker is away, a user without policies can still be found, but replaces no better copy until that expires.
+	if err == nil || u.user != nil && (!c.users.has(name) || c.users.last(name) <= w) {
+		if err = c.Access.Mirror(name, u.user, u.policy.Policies); err == nil && u.user == nil {
+			return w, errNoSuchUser
+		}
 	}
 	if err != nil && !c.userFailureLogged.Swap(true) {
 		c.o.Log.Error("cannot read users from the brokers; if they deny it, "+
 			"innerClientAuthenticationCredentials must name a super user", "error", err)
 	}
-	return struct{}{}, err
+	return w, err
 }
 
-func (c *Cluster) copyUser(addr, name string) (found bool, err error) {
-	get := func(code int, header, into any) (found bool, err error) {
+func (c *Cluster) readUser(addr, name string) (u userCopy, _ weight, _ error) {
+	get := func(code int, header, into any) (unedited string, err error) {
 		resp, err := c.own.Do(c.ctx, addr, protocol.NewRequest(code, header))
-		if err == nil && resp.Lookup(protocol.UneditedField) != nil {
-			return false, errUnedited
-		} else if err != nil || len(resp.Body) == 0 {
-			return false, err
+		if err != nil {
+			return "", err
 		}
-		if body.Decode(resp.Body, into) != nil { // the error could quote a password
-			return false, fmt.Errorf("the response to %s is malformed", codec.RequestCodeName(code))
+		if len(resp.Body) > 0 && body.Decode(resp.Body, into) != nil { // the error could quote a password
+			return "", fmt.Errorf("the response to %s is malformed", codec.RequestCodeName(code))
 		}
-		return true, nil
+		return resp.Get(protocol.UneditedField), nil
 	}
-	var user insight.User
-	var policy body.ACLInfo
-	if found, err = get(codec.ReqAuthGetUser, &codec.UserRequestHeader{Username: name}, &user); err != nil {
-		return false, err
+	unedited, err := get(codec.ReqAuthGetUser, &codec.UserRequestHeader{Username: name}, &u.user)
+	switch {
+	case unedited == "true" && u.user == nil:
+		return u, empty, nil
+	case unedited == "true":
+		return u, preset, nil
+	case unedited != "" && u.user == nil:
+		return u, lacking, nil
+	case unedited != "":
+		return u, tentative, nil
+	case err == nil && u.user != nil && c.Access.Authorizes():
+		_, err = get(codec.ReqAuthGetACL, &codec.ACLRequestHeader{Subject: "User:" + name}, &u.policy)
 	}
-	if !found {
-		return false, c.Access.Mirror(name, nil, nil)
-	}
-	if c.Access.Authorizes() {
-		if _, err = get(codec.ReqAuthGetACL, &codec.ACLRequestHeader{Subject: "User:" + name}, &policy); err != nil {
-			return false, err
-		}
-	}
-	return true, c.Access.Mirror(name, &user, policy.Policies)
+	return u, final, err
 }
 
 // AuthorizeSendBack checks that a caller's group may consume the record that it sends back.

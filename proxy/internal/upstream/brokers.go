@@ -45,6 +45,8 @@ type broker struct {
 
 func (b broker) sameRole(other broker) bool { return b.addr == other.addr && b.master == other.master }
 
+func (b broker) inService() bool { return b.master && !b.silent && b.unlisted.IsZero() }
+
 func (c *Cluster) watchBrokers() {
 	failing, last := false, time.Now()
 	c.Every(failoverInterval, func() {
@@ -90,6 +92,13 @@ func (c *Cluster) loadDirectory(string) (directory, error) {
 	c.brokers.Store(&next)
 	if !maps.Equal(old, next) {
 		c.routes.markAllStale()
+	}
+	for name, b := range next {
+		if b.inService() && !old[name].inService() { // the other brokers may have answered with defaults
+			c.groups.markAllStale()
+			c.users.markAllStale()
+			c.types.markAllStale()
+		}
 	}
 	c.dropReplaced(next, listed)
 	return next, nil
@@ -177,22 +186,51 @@ func (c *Cluster) OnlyBroker() string {
 	return ""
 }
 
-// askAny asks brokers in turn until one succeeds. If none does, a refusal counts more than a failure to reach a broker.
-func askAny[V any](c *Cluster, brokers []string, ask func(addr string) (V, error)) (value V, failure error) {
-	failure = resperr.New(codec.RespServiceNotAvailable, "there is no broker to ask")
-	for _, name := range c.brokers.Load().bestFirst(brokers) {
-		addr, err := c.ownAddr(c.ctx, name)
-		if err == nil {
-			if value, err = ask(addr); err == nil {
-				return value, nil
-			}
+// weight is how much a broker's answer says about the cluster. A broker that lacks something, or has only a default, may
+// just be new. Such an answer must not hide that of another broker.
+type weight int
+
+const (
+	unanswered weight = iota
+	empty             // it lacks the thing, and nobody has edited anything of the kind there
+	preset            // it has the thing only from its configuration file
+	lacking           // it has never had the thing
+	tentative         // it has the thing, with no settings
+	final
+)
+
+// askBest asks brokers in turn until an answer is final, and returns the first of the weightiest. Without a final one it
+// also returns an error if a broker is away or none has answered. Then a refusal counts more than a failure to reach one.
+func askBest[V any](c *Cluster, brokers []string, ask func(addr string) (V, weight, error)) (best V, most weight, _ error) {
+	known := *c.brokers.Load()
+	var away, refused error
+	for _, name := range known.bestFirst(brokers) {
+		if most > unanswered && known[name].silent {
+			return best, most, resperr.Newf(codec.RespServiceNotAvailable, "broker %s does not answer", name)
 		}
-		if Code(failure) == codec.RespServiceNotAvailable {
-			failure = Refusal(err)
+		addr, err := c.ownAddr(c.ctx, name)
+		if err != nil {
+			away = err
+			continue
+		}
+		switch value, w, err := ask(addr); {
+		case Code(err) == codec.RespServiceNotAvailable:
+			away = err
+		case err != nil:
+			refused = cmp.Or(refused, err)
+		case w == final:
+			return value, w, nil
+		case w > most:
+			best, most = value, w
 		}
 	}
-	return value, failure
+	if most == unanswered {
+		away = cmp.Or(refused, away, errNoBroker)
+	}
+	return best, most, Refusal(away)
 }
+
+var errNoBroker error = resperr.New(codec.RespServiceNotAvailable, "there is no broker to ask")
 
 // Connect returns via's connection to the current address of a broker name.
 func (c *Cluster) Connect(ctx context.Context, via *client.Client, name string) (*client.Conn, error) {

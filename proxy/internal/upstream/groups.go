@@ -51,6 +51,9 @@ func (c *Cluster) current(ctx context.Context, from *cache[groupCopy], key strin
 // Group implements backend.Metadata.
 func (c *Cluster) Group(ctx context.Context, name string) (*body.SubscriptionGroupConfig, error) {
 	g, err := c.groups.getTimely(ctx, name)
+	if err == nil {
+		g, err = c.groups.getRecent(ctx, name, c.groups.expiry) // waits if a broker has come back
+	}
 	g, err = c.current(ctx, c.groups, name, g, err)
 	return g.config, Refusal(err)
 }

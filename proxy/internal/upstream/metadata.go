@@ -70,6 +70,20 @@ func (c *Cluster) BrokersOf(ctx context.Context, topic string) ([]string, error)
 	return r.names, Refusal(err)
 }
 
+// ReadableAt is BrokersOf without the brokers that consumers may not read, unless that leaves none.
+func (c *Cluster) ReadableAt(ctx context.Context, topic string) (names []string) {
+	r, _ := c.routes.get(ctx, topic)
+	for _, q := range r.all {
+		if q.Perm&codec.PermRead != 0 {
+			names = append(names, q.BrokerName)
+		}
+	}
+	if names == nil {
+		return r.names
+	}
+	return names
+}
+
 // maxLeaderAge is short, because a client cannot tell the proxy that it has a newer route.
 const maxLeaderAge = time.Second
 
@@ -185,10 +199,19 @@ func (c *Cluster) loadType(topic string) (topicKind, error) {
 	if err != nil {
 		return topicKind{}, err
 	}
-	t, err := askAny(c, r.names, func(addr string) (*body.TopicConfig, error) { return c.own.TopicConfig(c.ctx, addr, topic) })
+	kind, w, err := askBest(c, r.names, func(addr string) (topicKind, weight, error) {
+		t, err := c.own.TopicConfig(c.ctx, addr, topic)
+		if err != nil {
+			return topicKind{}, unanswered, err
+		}
+		if kind := (topicKind{t.Attributes["message.type"], msgtrace.Enabled(t.Attributes)}); kind != (topicKind{}) {
+			return kind, final, nil
+		}
+		return topicKind{}, tentative, nil
+	})
 	switch code := Code(err); {
-	case err == nil:
-		return topicKind{t.Attributes["message.type"], msgtrace.Enabled(t.Attributes)}, nil
+	case w > unanswered:
+		return kind, nil
 	case !c.Access.Enforced() && (code == codec.RespNoPermission || code == codec.RespSystemError):
 		return topicKind{}, nil // the brokers check signatures, and the proxy only passes them on
 	}

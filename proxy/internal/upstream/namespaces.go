@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"skylark/codec"
-	"skylark/codec/body"
 	"skylark/internal/shared/resperr"
 )
 
@@ -58,8 +57,13 @@ func (c *Cluster) namespaceHas(ctx context.Context, topic string) (bool, error) 
 	case !seen:
 		return false, nil
 	}
-	_, err = askAny(c, brokers, func(addr string) (*body.TopicConfig, error) { return c.own.TopicConfig(ctx, addr, topic) })
-	if Code(err) != codec.RespTopicNotExist {
+	_, w, err := askBest(c, brokers, func(addr string) (none struct{}, _ weight, err error) {
+		if _, err = c.own.TopicConfig(ctx, addr, topic); Code(err) == codec.RespTopicNotExist {
+			return none, lacking, nil
+		}
+		return none, final, err
+	})
+	if err != nil || w == final {
 		return false, resperr.Newf(codec.RespServiceNotAvailable, "no broker of topic %s is available", topic)
 	}
 	c.isolated.Delete(topic)

@@ -110,7 +110,7 @@ func (c *Cluster) dialerFor(ctx context.Context, addr string) (client.Dialer, er
 // loadDialer asks a broker how it connects to its source. A name server must not be able to turn TLS off.
 func (c *Cluster) loadDialer(key string) (client.Dialer, error) {
 	source, target, _ := strings.Cut(key, " ")
-	return askAny(c, []string{target}, func(addr string) (client.Dialer, error) {
+	dialer, _, err := askBest(c, []string{target}, func(addr string) (client.Dialer, weight, error) {
 		var list insight.MirrorList
 		resp, err := c.own.Do(c.ctx, addr, codec.NewRequest(codec.ReqListMirrors))
 		if err == nil {
@@ -118,11 +118,13 @@ func (c *Cluster) loadDialer(key string) (client.Dialer, error) {
 		}
 		for _, m := range list.Mirrors {
 			if m.Referral != nil && m.Referral.Addrs[codec.MasterID] == source {
-				return c.sourceDialer(m.Transport)
+				dialer, err := c.sourceDialer(m.Transport)
+				return dialer, final, err
 			}
 		}
-		return nil, cmp.Or(err, fmt.Errorf("%s has no mirror of the broker at %s", target, source))
+		return nil, unanswered, cmp.Or(err, fmt.Errorf("%s has no mirror of the broker at %s", target, source))
 	})
+	return dialer, err
 }
 
 func (c *Cluster) sourceDialer(t referral.Transport) (client.Dialer, error) {

@@ -56,7 +56,7 @@ type Cluster struct {
 	shared      *cache[struct{}] // see loadShared
 	groups      *cache[groupCopy]
 	groupCopies *cache[groupCopy] // by copyKey
-	users       *cache[struct{}]  // the users that Access has a copy of
+	users       *cache[weight]    // the users that Access has a copy of
 
 	isolated sync.Map // the brokers, as []string, of each topic that was found in a namespace
 
