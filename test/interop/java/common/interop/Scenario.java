@@ -93,6 +93,22 @@ final class Scenario {
         return p;
     }
 
+    /**
+     * Waits until the topic's broker lists the producer. A producer that found no broker at its start
+     * would announce itself up to 30 s later, so its heartbeats are sent by hand.
+     */
+    void announce(DefaultMQProducer p, String topic) throws Throwable {
+        var client = p.getDefaultMQProducerImpl().getMqClientFactory();
+        Harness.until(
+                60000,
+                "producer connection",
+                () -> {
+                    client.sendHeartbeatToAllBrokerWithLock();
+                    var listed = Cluster.admin().examineProducerConnectionInfo(p.getProducerGroup(), topic);
+                    return listed.getConnectionSet().size() == 1;
+                });
+    }
+
     /** Prepares a producer that the scenario still sets up and starts itself. */
     <P extends DefaultMQProducer> P raw(P p) {
         p.setNamesrvAddr(Harness.NAMESRV);

@@ -177,6 +177,7 @@ public final class Mqadmin {
         List<SendResult> sent = new ArrayList<>();
         for (int i = 0; i < 8; i++)
             sent.add(p.send(new Message(t, "TagA", "mk" + i, ("body" + i).getBytes("UTF-8"))));
+        s.announce(p, t);
         Received got = s.collect(g, t, "*");
         Harness.until(60000, "consumer gets 8", () -> got.size() >= 8);
         Harness.until(
