@@ -156,7 +156,9 @@ func (st *Starts) Unplaced(group, topic string, id int32, at codec.QueueOffset, 
 	st.mayGrow = true
 	p, e := putBounded(st, st.positions, groupQueue{group, topic, id}), st.endsOf(topic, id)
 	atEnd := at == e.last || at == e.previous || !p.hasNext && e.include(at) || e.remote && e.serial > p.forwarded
-	if !e.askedAfter(p.served) || !atEnd {
+	// A pull that the consumer has given up can be served after its next query. It is then ahead of every answer.
+	asked := e.askedAfter(p.served) || e.askedAfter(0) && p.hasNext && at > p.next
+	if !asked || !atEnd {
 		p.follow(e, now)
 		return LitePull{}, false
 	}

@@ -141,6 +141,7 @@ func TestLiteBroadcasterGetsAllSinceItsStart(t *testing.T) {
 	f("fast clock, refused", func(c *liteConsumer) { c.created += 3_600_000; c.pull(); c.send() }, "first")
 	f("late subscription", func(c *liteConsumer) { c.created -= 60_000; c.send() }, "first")
 	f("lost answers", func(c *liteConsumer) { c.beat(); c.pull(); c.send(); c.pull(); c.pull() }, "first")
+	f("pull served after the next query", func(c *liteConsumer) { c.beat(); c.send(); c.next = c.end(); c.pull() }, "first")
 	f("restart", func(c *liteConsumer) { c.pull(); c.send(); c.connect(c.b.Kill()) }, "first")
 	f("reconnect between query and pull", func(c *liteConsumer) {
 		c.send()
