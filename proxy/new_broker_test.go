@@ -1,7 +1,10 @@
 package proxy_test
 
 import (
+	"cmp"
 	"fmt"
+	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -74,26 +77,169 @@ func TestEditsAtANewBrokerHideNoOtherUser(t *testing.T) {
 	assert.NoError(t, s.route(p, alice))
 }
 
-func TestConfiguredUserOfANewBrokerUndoesNoChange(t *testing.T) {
+func TestFirstBrokerThatHasASuperUserDecides(t *testing.T) {
 	t.Parallel()
 	s := newSystem(t, enforcing)
 	s.addAlice()
 	s.addEmptyBroker("0", withSetup)
-	p := s.addProxy(enforcing)
-	assert.ErrorContains(t, s.route(p, setup), "UNAUTHORIZED", "the cluster has no such user")
+	assert.NoError(t, s.route(s.addProxy(enforcing), setup), "the user is only in a configuration file")
 
 	s = newSystem(t, withSetup)
 	s.addEmptyBroker("1", enforcing)
 	assert.NoError(t, s.route(s.addProxy(enforcing), setup), "no broker's users are edited")
+	s.editUser("1", codec.ReqAuthCreateUser, bob)
+	assert.NoError(t, s.route(s.addProxy(enforcing), setup), "another broker's users are edited")
 	changed := client.Credentials{AccessKey: setup.AccessKey, SecretKey: "changed"}
 	s.editUser("a", codec.ReqAuthUpdateUser, changed)
-	s.addEmptyBroker("0", withSetup)
-	s.editUser("0", codec.ReqAuthCreateUser, bob)
-	p = s.addProxy(enforcing)
+	s.addEmptyBroker("b", withSetup)
+	p := s.addProxy(enforcing)
 	assert.NoError(t, s.route(p, changed))
 	assert.ErrorContains(t, s.route(p, setup), "UNAUTHORIZED", "the password is changed")
 	s.editUser("a", codec.ReqAuthDeleteUser, setup)
 	assert.ErrorContains(t, s.route(p, setup), "UNAUTHORIZED", "the user is deleted")
+}
+
+func (s *system) createUser(broker string, user client.Credentials, info body.UserInfo) {
+	info.Password = user.SecretKey
+	_, err := s.direct(broker).ask(codec.ReqAuthCreateUser, &codec.UserRequestHeader{Username: user.AccessKey}, &info)
+	require.NoError(s, err)
+}
+
+func TestOnlyPoliciesOutweighAnEarlierCopyOfAnEnabledUser(t *testing.T) {
+	t.Parallel()
+	s := newSystem(t, enforcing)
+	s.addAlice()
+	s.createUser("a", bob, body.UserInfo{UserType: "Super"})
+	s.addEmptyBroker("0", enforcing)
+	s.createUser("0", alice, body.UserInfo{UserStatus: "disable"})
+	s.createUser("0", bob, body.UserInfo{})
+	check := func(when string) {
+		p := s.addProxy(enforcing)
+		assert.ErrorContains(t, s.route(p, alice), "UNAUTHORIZED", when)
+		assert.ErrorContains(t, s.route(p, bob), "no permission", when)
+	}
+	check("at the proxy")
+
+	s.addEmptyBroker("-", enforcing) // it sorts before 0
+	require.NoError(t, s.planJoin("-").Run(t.Context(), nil))
+	check("after a join")
+}
+
+func TestUserThatNeedsNoPoliciesWaitsForNoLaterBroker(t *testing.T) {
+	t.Parallel()
+	s := newSystem(t, enforcing)
+	s.editUser("a", codec.ReqAuthCreateUser, bob)
+	var lookups atomic.Int32
+	s.addMaster("b", func(_ *client.Conn, req *codec.Command) *codec.Command {
+		if req.Code == codec.ReqAuthGetUser {
+			lookups.Add(1)
+		}
+		return codec.NewResponse(req, codec.RespServiceNotAvailable, "")
+	})
+	assert.NoError(t, s.route(s.addProxy(enforcing), root))
+	assert.Zero(t, lookups.Swap(0), "a super user")
+	assert.NoError(t, s.route(s.addProxy(enforcing+" authorizationEnabled=false"), bob))
+	assert.Zero(t, lookups.Load(), "the proxy checks no policies")
+}
+
+func TestSuperUsersNewPasswordCountsWhileALaterBrokerIsDown(t *testing.T) {
+	t.Parallel()
+	s := newSystem(t, enforcing)
+	s.addEmptyBroker("b", enforcing)
+	s.createUser("b", bob, body.UserInfo{UserType: "Super"})
+	s.editUser("b", codec.ReqAuthUpdateUser, bob)
+	p := s.addProxy(enforcing)
+	require.NoError(t, s.route(p, bob))
+	s.stopBroker("b")
+	changed := client.Credentials{AccessKey: bob.AccessKey, SecretKey: "changed"}
+	s.createUser("a", changed, body.UserInfo{UserType: "Super"})
+	require.NoError(t, s.route(p, changed))
+}
+
+// refusals has the code that a broker refuses with, and counts the queries of topics that it has refused.
+type refusals struct{ code, topics atomic.Int32 }
+
+// addRefusingBroker registers a master that lets another broker serve, until it is given a code to refuse with.
+func (s *system) addRefusingBroker(name, other string) *refusals {
+	r, addr := new(refusals), s.addr(other)
+	s.addMaster(name, func(_ *client.Conn, req *codec.Command) *codec.Command {
+		resp, err := s.admin.Call(s.Context(), addr, req.Clone())
+		if refusal := int(r.code.Load()); refusal != 0 || err != nil {
+			if req.Code == codec.ReqGetTopicConfig {
+				r.topics.Add(1)
+			}
+			return codec.NewResponse(req, cmp.Or(refusal, codec.RespServiceNotAvailable), "not now")
+		}
+		resp.Opaque = req.Opaque
+		return resp
+	})
+	return r
+}
+
+func TestRefusalDropsNoCachedUser(t *testing.T) {
+	t.Parallel()
+	home := newSystem(t, enforcing)
+	home.addAlice()
+	for _, code := range []int32{codec.RespSystemBusy, codec.RespSystemError, codec.RespNoPermission} {
+		s := newSystem(t, enforcing)
+		s.brokers["home"] = home.brokers["a"]
+		refusal, p := s.addRefusingBroker("b", "home"), s.addProxy(enforcing)
+		require.NoError(t, s.route(p, alice))
+		refusal.code.Store(code)
+		assert.NoError(t, s.route(p, alice), code)
+		assert.ErrorContains(t, s.route(p, bob), "UNAUTHORIZED", code)
+	}
+}
+
+// addRefusingHolder is addRefusingBroker for the broker b with a FIFO topic, which a has without attributes.
+func (s *system) addRefusingHolder(topic string) *refusals {
+	home := newSystem(s.T, "")
+	home.addTopic("a", topic, "FIFO")
+	s.brokers["home"] = home.brokers["a"]
+	r := s.addRefusingBroker("b", "home")
+	config, addr := &body.TopicConfig{TopicName: topic, ReadQueueNums: 1, WriteQueueNums: 1, Perm: 6,
+		TopicFilterType: "SINGLE_TAG"}, s.listed("b").MasterAddr()
+	_, err := s.admin.ask(codec.ReqRegisterTopicInNamesrv, &codec.TopicRequestHeader{Topic: topic}, &body.TopicRouteData{
+		QueueDatas:  []*body.QueueData{{BrokerName: "b", ReadQueueNums: 1, WriteQueueNums: 1, Perm: 6}},
+		BrokerDatas: []*body.BrokerData{{BrokerName: "b", BrokerAddrs: map[int64]string{0: addr}}}})
+	require.NoError(s, err)
+	require.NoError(s, s.admin.CreateTopic(s.Context(), s.addr("a"), config))
+	s.eventually(func() bool { return s.admin.writeQueues(topic) == "a b" })
+	return r
+}
+
+func TestBusyBrokerKeepsItsTopicsType(t *testing.T) {
+	t.Parallel()
+	s := newSystem(t, "")
+	refusal, c := s.addRefusingHolder("F"), s.addProxy("").Cluster()
+	kind, err := c.MessageType(t.Context(), "F")
+	require.Equal(t, "FIFO", kind, err)
+	refusal.code.Store(codec.RespSystemBusy)
+	s.eventually(func() bool {
+		reloaded := refusal.topics.Load() >= 2 // the first reload has ended
+		c.RefreshTopic("F")
+		kind, err = c.MessageType(t.Context(), "F")
+		return reloaded || kind != "FIFO"
+	})
+	require.Equal(t, "FIFO", kind, err)
+}
+
+func TestBusyBrokerKeepsItsTopicInANamespace(t *testing.T) {
+	t.Parallel()
+	s := newSystem(t, "")
+	refusal, c := s.addRefusingHolder("live%T"), s.addProxy("").Cluster()
+	shadowed, err := c.Shadowed(t.Context(), "T", "live%T")
+	require.True(t, shadowed, err)
+	refusal.code.Store(codec.RespSystemBusy)
+	require.NoError(t, s.admin.DeleteTopic(t.Context(), s.addr("a"), "live%T"))
+	s.eventually(func() bool {
+		_, err := s.admin.ask(codec.ReqDeleteTopicInNamesrv, &codec.TopicRequestHeader{Topic: "live%T"}, nil)
+		c.ReloadTopic(t.Context(), "live%T")
+		names, _ := c.BrokersOf(t.Context(), "live%T")
+		return err == nil && names == nil
+	})
+	_, err = c.Shadowed(t.Context(), "T", "live%T")
+	require.ErrorContains(t, err, "no broker of topic live%T is available")
 }
 
 // The broker b misses a change. Neither the restart of a nor the arrival of 0 may undo it.
@@ -148,7 +294,10 @@ func TestNewBrokerDoesNotStandInForOneThatIsDown(t *testing.T) {
 	s.editUser("0", codec.ReqAuthCreateUser, alice)
 	assert.NoError(t, s.route(p, alice), "the proxy keeps its copy")
 	assert.NoError(t, s.route(p, root))
-	assert.ErrorContains(t, s.route(p, bob), "cannot read users", "a may have this user")
+	wrong := s.route(p, client.Credentials{AccessKey: root.AccessKey, SecretKey: "wrong"})
+	require.ErrorContains(t, wrong, "UNAUTHORIZED")
+	assert.EqualError(t, s.route(p, bob), strings.ReplaceAll(wrong.Error(), root.AccessKey, bob.AccessKey),
+		"nobody may learn which users exist")
 }
 
 func TestHungBrokerDelaysNoUser(t *testing.T) {

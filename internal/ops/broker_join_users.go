@@ -1,6 +1,7 @@
 package ops
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -110,7 +111,7 @@ func (run *joining) decides(ctx context.Context, name string, all []*accounts) (
 		}
 		resp, err := run.s.Call(ctx, a.from, Request(codec.ReqAuthGetUser, &codec.UserRequestHeader{Username: name}))
 		if err != nil || resp.Lookup(protocol.UneditedField) == nil {
-			return a, err
+			return cmp.Or(first, a), err
 		}
 		if _, ok := a.users[name]; ok && first == nil {
 			first = a

@@ -26,8 +26,8 @@ const (
 	LacksRange Cause = "lacksRange"
 )
 
-// UneditedField in a response to AUTH_GET_USER says that the broker lacks the user, or its policies, only because it has
-// never been given them. It is "true" if the broker has only the users of its configuration, and otherwise "false".
+// UneditedField in a response to AUTH_GET_USER says that the broker lacks the user, or the policies of a normal, enabled
+// user, only because it has never been given them.
 const UneditedField = "skylarkUnedited"
 
 // HiddenTooField in a super user's VIEW_MESSAGE_BY_ID asks for the record even if it is purged or past its retention.

@@ -2,7 +2,6 @@ package remoting
 
 import (
 	"cmp"
-	"strconv"
 
 	"skylark/broker/internal/cluster"
 	"skylark/codec"
@@ -73,14 +72,14 @@ func (p *userProcessor) delete(r *rpc.Request, h *codec.UserRequestHeader) respo
 }
 
 func (p *userProcessor) get(r *rpc.Request, h *codec.UserRequestHeader) response {
-	unedited, all := p.access.Unedited(h.Username)
+	unedited := p.access.Unedited(h.Username)
 	info, err := p.access.User(p.guard.caller(r), h.Username)
 	if info == nil && err == nil {
 		err = p.guard.o.Self.CheckTables()
 	}
 	resp := optionalJSON(info, info != nil, err)
 	if err == nil && unedited {
-		return resp.with(protocol.UneditedField, strconv.FormatBool(all))
+		return resp.with(protocol.UneditedField, "true")
 	}
 	return resp
 }

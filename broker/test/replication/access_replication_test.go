@@ -47,7 +47,7 @@ func TestSuccessorTellsDeletedUsersFromUnknownOnes(t *testing.T) {
 		survivor := p.Slave
 		survivor.AwaitUser("last", true)
 		p.FailOver()
-		for name, want := range map[string]string{"gone": "", "unknown": "false"} {
+		for name, want := range map[string]string{"gone": "", "unknown": "true"} {
 			resp := survivor.MustCall(codec.ReqAuthGetUser, &codec.UserRequestHeader{Username: name}, nil)
 			require.Equal(t, want, resp.Get(protocol.UneditedField), name)
 		}

@@ -46,13 +46,15 @@ type user struct {
 	Attributes map[string]string `json:"attributes,omitempty"`
 }
 
-// Unedited reports whether a user is missing or has no policies without anybody having decided that, as on a new broker.
-// all reports that nobody has changed any user.
-func (s *Service) Unedited(name string) (unedited, all bool) {
+// Unedited reports whether a user is missing, or is a normal, enabled one without policies, and nobody has decided that, as
+// on a new broker.
+func (s *Service) Unedited(name string) bool {
 	state := s.state.Load()
-	a, changed := state.accounts[name], state.knownChanges()
-	return (a == nil || len(a.Policies) == 0) && changed != nil && !slices.Contains(changed, name),
-		state.version < firstEditedVersion
+	if a := state.accounts[name]; a != nil && (a.Super || a.Disabled || len(a.Policies) > 0) {
+		return false
+	}
+	changed := state.knownChanges()
+	return changed != nil && !slices.Contains(changed, name)
 }
 
 func (state *snapshot) knownChanges() []string {

@@ -77,49 +77,69 @@ type userCopy struct {
 	policy body.ACLInfo
 }
 
-func (c *Cluster) loadUser(name string) (w weight, err error) {
-	var u userCopy
-	brokers, err := c.Home(c.ctx)
-	if err == nil {
-		u, w, err = askBest(c, brokers, func(addr string) (userCopy, weight, error) { return c.readUser(addr, name) })
-	}
-	// While a broker is away, a user without policies can still be found, but replaces no better copy until that expires.
-	if err == nil || u.user != nil && (!c.users.has(name) || c.users.last(name) <= w) {
-		if err = c.Access.Mirror(name, u.user, u.policy.Policies); err == nil && u.user == nil {
-			return w, errNoSuchUser
+func (c *Cluster) loadUser(name string) (weight, error) {
+	u, w, err := c.findUser(name)
+	if err != nil {
+		c.logUserFailure(err)
+		// The cached copy may be that of the broker that has failed. Without one the other brokers' answer has to count, or
+		// the error would tell strangers which users exist.
+		if w == unanswered || c.users.has(name) && c.users.last(name) > w {
+			return w, err
 		}
 	}
-	if err != nil && !c.userFailureLogged.Swap(true) {
-		c.o.Log.Error("cannot read users from the brokers; if they deny it, "+
-			"innerClientAuthenticationCredentials must name a super user", "error", err)
+	if err = c.Access.Mirror(name, u.user, u.policy.Policies); err != nil {
+		c.logUserFailure(err)
+	} else if u.user == nil {
+		err = errNoSuchUser
 	}
 	return w, err
 }
 
+func (c *Cluster) logUserFailure(err error) {
+	if !c.userFailureLogged.Swap(true) {
+		c.o.Log.Error("cannot read users from the brokers; if they deny it, "+
+			"innerClientAuthenticationCredentials must name a super user", "error", err)
+	}
+}
+
+// findUser returns the copy of the first broker that has the user or has deleted it. A tentative copy gives way to the first
+// final one, if that has policies.
+func (c *Cluster) findUser(name string) (userCopy, weight, error) {
+	brokers, err := c.Home(c.ctx)
+	if err != nil {
+		return userCopy{}, unanswered, err
+	}
+	var first userCopy
+	return askBest(c, brokers, func(addr string) (userCopy, weight, error) {
+		u, w, err := c.readUser(addr, name)
+		if err == nil && (first.user == nil || len(u.policy.Policies) > 0) {
+			first = u
+		}
+		return first, w, err
+	})
+}
+
 func (c *Cluster) readUser(addr, name string) (u userCopy, _ weight, _ error) {
-	get := func(code int, header, into any) (unedited string, err error) {
+	get := func(code int, header, into any) (unedited bool, err error) {
 		resp, err := c.own.Do(c.ctx, addr, protocol.NewRequest(code, header))
 		if err != nil {
-			return "", err
+			return false, err
 		}
 		if len(resp.Body) > 0 && body.Decode(resp.Body, into) != nil { // the error could quote a password
-			return "", fmt.Errorf("the response to %s is malformed", codec.RequestCodeName(code))
+			return false, fmt.Errorf("the response to %s is malformed", codec.RequestCodeName(code))
 		}
-		return resp.Get(protocol.UneditedField), nil
+		return resp.Lookup(protocol.UneditedField) != nil, nil
 	}
 	unedited, err := get(codec.ReqAuthGetUser, &codec.UserRequestHeader{Username: name}, &u.user)
 	switch {
-	case unedited == "true" && u.user == nil:
-		return u, empty, nil
-	case unedited == "true":
-		return u, preset, nil
-	case unedited != "" && u.user == nil:
+	case unedited && u.user == nil:
 		return u, lacking, nil
-	case unedited != "":
+	case err != nil || u.user == nil || !c.Access.Authorizes():
+		return u, final, err
+	case unedited:
 		return u, tentative, nil
-	case err == nil && u.user != nil && c.Access.Authorizes():
-		_, err = get(codec.ReqAuthGetACL, &codec.ACLRequestHeader{Subject: "User:" + name}, &u.policy)
 	}
+	_, err = get(codec.ReqAuthGetACL, &codec.ACLRequestHeader{Subject: "User:" + name}, &u.policy)
 	return u, final, err
 }
 

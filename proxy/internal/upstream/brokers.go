@@ -192,15 +192,14 @@ type weight int
 
 const (
 	unanswered weight = iota
-	empty             // it lacks the thing, and nobody has edited anything of the kind there
-	preset            // it has the thing only from its configuration file
 	lacking           // it has never had the thing
 	tentative         // it has the thing, with no settings
 	final
 )
 
 // askBest asks brokers in turn until an answer is final, and returns the first of the weightiest. Without a final one it
-// also returns an error if a broker is away or none has answered. Then a refusal counts more than a failure to reach one.
+// also returns an error if a broker is away or refuses, since that one may have the thing. A refusal counts more than a
+// failure to reach a broker.
 func askBest[V any](c *Cluster, brokers []string, ask func(addr string) (V, weight, error)) (best V, most weight, _ error) {
 	known := *c.brokers.Load()
 	var away, refused error
@@ -225,9 +224,9 @@ func askBest[V any](c *Cluster, brokers []string, ask func(addr string) (V, weig
 		}
 	}
 	if most == unanswered {
-		away = cmp.Or(refused, away, errNoBroker)
+		away = cmp.Or(away, errNoBroker)
 	}
-	return best, most, Refusal(away)
+	return best, most, Refusal(cmp.Or(refused, away))
 }
 
 var errNoBroker error = resperr.New(codec.RespServiceNotAvailable, "there is no broker to ask")

@@ -199,9 +199,13 @@ func (c *Cluster) loadType(topic string) (topicKind, error) {
 	if err != nil {
 		return topicKind{}, err
 	}
+	var absent error
 	kind, w, err := askBest(c, r.names, func(addr string) (topicKind, weight, error) {
 		t, err := c.own.TopicConfig(c.ctx, addr, topic)
-		if err != nil {
+		if Code(err) == codec.RespTopicNotExist {
+			absent = err
+			return topicKind{}, lacking, nil
+		} else if err != nil {
 			return topicKind{}, unanswered, err
 		}
 		if kind := (topicKind{t.Attributes["message.type"], msgtrace.Enabled(t.Attributes)}); kind != (topicKind{}) {
@@ -210,12 +214,16 @@ func (c *Cluster) loadType(topic string) (topicKind, error) {
 		return topicKind{}, tentative, nil
 	})
 	switch code := Code(err); {
-	case w > unanswered:
+	case err != nil && c.types.has(topic) && c.types.last(topic) != topicKind{}:
+		return topicKind{}, err // the attributes may be those of the broker that has failed
+	case w > lacking:
 		return kind, nil
 	case !c.Access.Enforced() && (code == codec.RespNoPermission || code == codec.RespSystemError):
 		return topicKind{}, nil // the brokers check signatures, and the proxy only passes them on
+	case err == nil:
+		return topicKind{}, missing{Refusal(absent)}
 	}
-	return topicKind{}, missingIf(err, codec.RespTopicNotExist)
+	return topicKind{}, err
 }
 
 func missingIf(err error, code int) error {
