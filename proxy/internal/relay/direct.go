@@ -51,9 +51,9 @@ func (s *session) relayDirectly(r *request, t *turn, of *rpc.Turn) bool {
 		!s.fitsTypeNow(r, t) {
 		return false
 	}
-	broker, _ := r.destination()
+	broker, topic := r.destination()
 	if broker == "" {
-		broker = s.cluster.OnlyBroker()
+		broker = s.onlyBroker(r, topic)
 	}
 	if s.ends.before(r, broker, false) != nil {
 		return false

@@ -1,7 +1,6 @@
 package relay
 
 import (
-	"cmp"
 	"slices"
 	"strconv"
 	"strings"
@@ -9,6 +8,7 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/innerbatch"
+	"skylark/internal/protocol"
 	"skylark/internal/shared/access"
 	"skylark/internal/shared/backend"
 	"skylark/internal/shared/resperr"
@@ -19,19 +19,16 @@ var errNoBrokerName = resperr.New(codec.RespVersionNotSupported,
 
 // forward passes a request to the one broker that it is meant for.
 func (s *session) forward(r *request) {
+	var err error
 	broker, topic := r.destination()
 	if isLogical(broker) {
-		var err error
-		if broker, err = s.leader(r, topic); err != nil {
-			r.finish(nil, err)
-			return
-		}
+		broker, err = s.leader(r, topic)
+	} else if broker == "" {
+		broker, err = s.infer(r, topic)
 	}
-	if broker = cmp.Or(broker, s.cluster.OnlyBroker()); broker == "" && topic != "" {
-		isReply := r.cmd.Code == codec.ReqSendReplyMessage || r.cmd.Code == codec.ReqSendReplyMessageV2 // any broker will do
-		if brokers, _ := s.cluster.BrokersOf(s.ctx, strings.Clone(topic)); len(brokers) == 1 || isReply && len(brokers) > 0 {
-			broker = brokers[0]
-		}
+	if err != nil {
+		r.finish(nil, err)
+		return
 	}
 	if r.askedOn = s.ends.before(r, broker, true); r.askedOn != nil {
 		s.relay(r, broker, r.finish)
@@ -49,6 +46,43 @@ func (s *session) forward(r *request) {
 	default:
 		r.finish(nil, errNoBrokerName)
 	}
+}
+
+// infer returns the broker for a request that names none, or "".
+func (s *session) infer(r *request, topic string) (string, error) {
+	if broker := s.onlyBroker(r, topic); broker != "" || topic == "" {
+		return broker, nil
+	}
+	topic = strings.Clone(topic)
+	if !s.suitsAnyBroker(r, topic) {
+		return s.cluster.OnlyHolder(s.ctx, topic)
+	}
+	if brokers, _ := s.cluster.BrokersOf(s.ctx, topic); len(brokers) == 1 || r.isReply() && len(brokers) > 0 {
+		return brokers[0], nil
+	}
+	return "", nil
+}
+
+// onlyBroker is the part of infer that needs no route. It does not wait.
+func (s *session) onlyBroker(r *request, topic string) string {
+	// In this order, because a second broker is noted before it is listed.
+	if broker := s.cluster.OnlyBroker(); broker != "" && (s.cluster.HasHadOneBroker() || s.suitsAnyBroker(r, topic)) {
+		return broker
+	}
+	return ""
+}
+
+// suitsAnyBroker reports whether a request does no harm at another broker than the one that the client means.
+func (s *session) suitsAnyBroker(r *request, topic string) bool {
+	if protocol.Is(r.cmd.Code, protocol.Send) {
+		kind, _ := s.cluster.CachedMessageType(topic)
+		return kind != "FIFO"
+	}
+	return r.isReply() || r.cmd.Code == codec.ReqQueryMessage
+}
+
+func (r *request) isReply() bool {
+	return r.cmd.Code == codec.ReqSendReplyMessage || r.cmd.Code == codec.ReqSendReplyMessageV2
 }
 
 // isLogical reports whether a broker name is the one that Java's consumers give to all queues of a static topic.
@@ -196,11 +230,11 @@ func (s *session) rewriteRoute(r *request, data []byte) ([]byte, error) {
 	if err := body.Decode(data, &route); err != nil {
 		return nil, err
 	}
-	addr := s.routeAddr()
+	h, addr := r.args.(*codec.GetRouteInfoRequestHeader), s.routeAddr()
 	route.QueueDatas = slices.DeleteFunc(route.QueueDatas, func(q *body.QueueData) bool { return q == nil })
 	route.BrokerDatas = slices.DeleteFunc(route.BrokerDatas, func(b *body.BrokerData) bool { return b == nil })
 	for _, b := range route.BrokerDatas {
-		_, _ = s.cluster.Addr(s.ctx, b.BrokerName) // OnlyBroker must know every broker that the client knows
+		s.cluster.NoteRouted(s.ctx, h.Topic, b.BrokerName)
 		for id := range b.BrokerAddrs {
 			b.BrokerAddrs[id] = addr
 		}
@@ -209,7 +243,6 @@ func (s *session) rewriteRoute(r *request, data []byte) ([]byte, error) {
 		}
 	}
 	clear(route.FilterServerTable)
-	h := r.args.(*codec.GetRouteInfoRequestHeader)
 	if !strings.EqualFold(r.cmd.Get(codec.ExtZoneMode), "true") && !codec.IsRetryTopic(h.Topic) {
 		s.cluster.KeepOrderedQueues(s.ctx, h.Topic, addr, &route)
 	}

@@ -89,6 +89,7 @@ func (c *Cluster) loadDirectory(string) (directory, error) {
 	}
 	c.namesrv.ranked.Store(new(rank(addrs, listings, next)))
 	c.followReferrals(listings)
+	c.noteBrokers(next)
 	c.brokers.Store(&next)
 	if !maps.Equal(old, next) {
 		c.routes.markAllStale()
@@ -175,7 +176,8 @@ func (d directory) bestFirst(names []string) []string {
 	})
 }
 
-// OnlyBroker returns the broker name if the name servers know exactly one, and otherwise "".
+// OnlyBroker returns the broker name if the name servers know exactly one, and otherwise "". Clients may still know
+// another, unless HasHadOneBroker.
 func (c *Cluster) OnlyBroker() string {
 	renamed := func(d detour) bool { return d.Active() && d.Source != d.target }
 	if brokers := *c.brokers.Load(); len(brokers) == 1 && !c.detours.Load().any(renamed) {

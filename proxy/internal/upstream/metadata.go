@@ -169,7 +169,9 @@ func (c *Cluster) loadRoute(topic string) (r route, err error) {
 		}
 	}
 	s, err := c.loadShares(topic)
-	r.placed = s.place(r.all)
+	if r.placed = s.place(r.all); err == nil {
+		c.noteRoute(topic, r, s)
+	}
 	return r, err
 }
 

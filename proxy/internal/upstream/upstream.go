@@ -58,7 +58,8 @@ type Cluster struct {
 	groupCopies *cache[groupCopy] // by copyKey
 	users       *cache[weight]    // the users that Access has a copy of
 
-	isolated sync.Map // the brokers, as []string, of each topic that was found in a namespace
+	sightings sightings
+	isolated  sync.Map // the brokers, as []string, of each topic that was found in a namespace
 
 	userFailureLogged atomic.Bool // within the last failureLogInterval
 }
@@ -96,6 +97,7 @@ func newCluster(o Options) *Cluster {
 		c.o.Dialer = client.NewDialer(client.ServerLinkTimeout)
 	}
 	c.namesrv.sources, c.peers.byAddr = map[string]*source{}, map[string]*peer{}
+	c.sightings.byTopic = map[string]map[string]time.Time{}
 	return c
 }
 

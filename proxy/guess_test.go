@@ -1,0 +1,122 @@
+package proxy_test
+
+import (
+	"context"
+	"slices"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"skylark/client"
+	"skylark/codec"
+	"skylark/internal/protocol"
+)
+
+// In these tests no request names its broker. A proxy that starts while b is down knows as little of it as one that has
+// forgotten it after a minute.
+
+func (s *system) offsetAt(broker, topic string) codec.QueueOffset {
+	offset, err := s.admin.ConsumerOffset(s.Context(), s.addr(broker), "G", topic, 0)
+	require.NoError(s, err)
+	return offset
+}
+
+func (p *peer) commit(topic string, offset codec.QueueOffset) error {
+	return p.CommitOffset(context.Background(), p.addr, "G", topic, 0, offset)
+}
+
+func TestMessageOfAnAbsentBrokerIsNotCalledExpired(t *testing.T) {
+	t.Parallel()
+	s := newSystem(t, enforcing+shortLog)
+	s.addAlice()
+	s.addBroker("b", enforcing)
+	s.stopBroker("b")
+	at := s.expireAt(s.addr("a")) // b may have a message at the same offset
+	addr := s.addProxy(enforcing).RemotingAddr()
+	for _, user := range []client.Credentials{root, alice} {
+		c := s.dial(addr, client.Options{Credentials: user})
+		resp, err := c.Call(t.Context(), addr, protocol.NewRequest(codec.ReqConsumerSendMsgBack,
+			&codec.ConsumerSendMsgBackRequestHeader{Offset: at, Group: "G", OriginMsgID: "ID"}))
+		require.NoError(t, err)
+		assert.NotEqual(t, codec.RespSuccess, resp.Code)
+		assert.NotEqual(t, protocol.Expired, protocol.CauseOf(resp), user.AccessKey)
+
+		sent, err := c.send("", "T", "")
+		require.NoError(t, err, "any broker will do for a send")
+		_, kept, err := codec.ParseOffsetMsgID(sent.MsgIDs[0])
+		require.NoError(t, err)
+		_, err = c.ask(codec.ReqConsumerSendMsgBack,
+			&codec.ConsumerSendMsgBackRequestHeader{Offset: kept, Group: "G", OriginMsgID: sent.MsgIDs[0]}, nil)
+		assert.NoError(t, err, "a has this message")
+	}
+}
+
+func TestRequestsForAnAbsentBrokerReachNoOther(t *testing.T) {
+	t.Parallel()
+	s := newSystem(t, "")
+	s.addBroker("b", "")
+	s.addTopic("a", "OnlyA", "MIXED")
+	s.addTopic("a", "F", "FIFO")
+	s.addTopic("b", "F", "FIFO")
+	before := s.addProxy("")
+	_, err := before.Cluster().Addr(t.Context(), "b")
+	require.NoError(t, err)
+	s.stopBroker("b")
+	s.eventually(func() bool { return s.admin.writeQueues("T") == "a" && s.admin.writeQueues("F") == "a" })
+	for when, addr := range map[string]string{"listed": before.RemotingAddr(), "forgotten": s.addProxy("").RemotingAddr()} {
+		c := s.dial(addr, client.Options{})
+		_, err = c.send("", "T", "") // the event loop can relay what follows
+		require.NoError(t, err, when)
+		assert.ErrorContains(t, c.commit("T", 1), "wipeWritePerm -b b", when)
+		assert.Zero(t, s.offsetAt("a", "T"), when)
+		_, err = c.ask(codec.ReqAckMessage, &codec.AckMessageRequestHeader{ConsumerGroup: "G", Topic: "T", ExtraInfo: "x"}, nil)
+		assert.ErrorContains(t, err, "bname", when)
+		_, err = c.send("", "F", codec.PropShardingKey+"\x01k\x02")
+		assert.ErrorContains(t, err, "bname", "%s: the route has the queues of b", when)
+		assert.NoError(t, c.commit("OnlyA", 0), when)
+		assert.ErrorContains(t, c.commit("Unrouted", 0), "TOPIC_NOT_EXIST", when)
+
+		half, err := c.send("a", "T", halfProperties)
+		require.NoError(t, err)
+		_, at, err := codec.ParseOffsetMsgID(half.MsgIDs[0])
+		require.NoError(t, err)
+		end := &codec.EndTransactionRequestHeader{ProducerGroup: "P", CommitLogOffset: at, MsgID: "OF-B",
+			TranStateTableOffset: half.QueueOffset, CommitOrRollback: codec.SysFlagTransactionRollback}
+		_, err = c.ask(codec.ReqEndTransaction, end, nil)
+		assert.ErrorContains(t, err, "bname", when)
+		end.MsgID = "ID"
+		_, err = c.ask(codec.ReqEndTransaction, end, nil)
+		assert.NoError(t, err, when)
+	}
+}
+
+// A consumer commits the offset of a queue when it gives that queue up.
+func TestCommitDoesNotFollowATopicToAnotherBroker(t *testing.T) {
+	t.Parallel()
+	s := newSystem(t, "")
+	s.addBroker("b", "")
+	s.addTopic("a", "M", "MIXED")
+	p := s.addProxy("")
+	c := s.dial(p.RemotingAddr(), client.Options{})
+	require.Equal(t, "a", c.writeQueues("M"))
+	require.NoError(t, c.commit("M", 0))
+
+	s.addTopic("b", "M", "MIXED")
+	require.Equal(t, "a b", c.writeQueues("M"))
+	assert.ErrorContains(t, c.commit("M", 0), "bname", "the client's route is newer than the proxy's")
+
+	require.NoError(t, s.admin.DeleteTopic(t.Context(), s.addr("b"), "M"))
+	s.deleteTopic("M")
+	s.addTopic("b", "M", "MIXED")
+	_, err := s.direct("b").send("b", "M", "")
+	require.NoError(t, err)
+	require.NoError(t, s.direct("b").commit("M", 0))
+	s.eventually(func() bool {
+		p.Cluster().ReloadTopic(t.Context(), "M")
+		names, _ := p.Cluster().BrokersOf(t.Context(), "M")
+		return slices.Equal(names, []string{"b"})
+	})
+	assert.ErrorContains(t, c.commit("M", 1), "bname")
+	assert.Zero(t, s.offsetAt("b", "M"))
+}
