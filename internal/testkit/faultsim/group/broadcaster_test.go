@@ -15,6 +15,9 @@ import (
 const (
 	broadcastGroup = "everyone"
 	beatInterval   = 30 * time.Second
+	// A reset waits so long for a member's pull, and for a member that the master does not know. Some faults rest the clients
+	// for longer.
+	resetWaits, resetWaitsForStrangers = 10 * time.Minute, time.Minute
 )
 
 // audience is a broadcasting group and the operator who resets it. The ledger's mutex guards what they share.
@@ -84,10 +87,14 @@ func (a *audience) rewind(to slot) (owed int) {
 		}
 	})
 	if succeeded(a.operator.call(reset(broadcastGroup, to), fmt.Sprint("reset to ", to))) {
+		waits := resetWaits
+		if now := a.operator.lookUp().master; now != nil && now != master { // it may have been forwarded
+			waits = resetWaitsForStrangers
+		}
 		a.locked(func() {
 			for b, conn := range conns {
 				if q := &b.queues[to.queueID]; conn.Err() == nil {
-					q.resetTo, q.resetAt, owed = to.offset, began, owed+1
+					q.resetTo, q.resetAt, q.resetEnds, owed = to.offset, began, began.Add(waits), owed+1
 				}
 			}
 		})
@@ -154,6 +161,7 @@ type broadcastQueue struct {
 	held          *body.ProcessQueueInfo // nil until it is taken, and once it is dropped
 	resetTo       codec.QueueOffset
 	resetAt       time.Time
+	resetEnds     time.Time // zero once a later pull has been answered
 }
 
 func (b *broadcaster) step() {
@@ -259,7 +267,11 @@ func (b *broadcaster) rebalance() {
 
 func (b *broadcaster) pull(id int32, waitMillis int64) *codec.Command {
 	q, req := &b.queues[id], codec.NewRequest(codec.ReqPullMessage)
-	b.locked(func() { q.held.LastPullTimestamp = time.Now().UnixMilli() })
+	b.locked(func() {
+		if q.held.LastPullTimestamp = time.Now().UnixMilli(); !q.resetEnds.IsZero() && time.Now().After(q.resetEnds) {
+			q.resetAt = time.Time{}
+		}
+	})
 	h := codec.PullMessageHeader{ConsumerGroup: []byte(broadcastGroup), Topic: []byte(topic), QueueID: id,
 		QueueOffset: q.next, MaxMsgNums: 32, SysFlag: codec.PullFlagSuspend, SuspendTimeoutMillis: waitMillis,
 		SubVersion: b.version, RequestSource: codec.RequestSourceSDK}
@@ -310,12 +322,16 @@ func (b *broadcaster) follow(q *broadcastQueue, answer *codec.Command) {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	pulledAt := q.held.LastPullTimestamp
 	switch answer.Code {
 	case codec.RespSuccess, codec.RespPullNotFound, codec.RespPullRetryImmediately:
 	case codec.RespPullOffsetMoved:
 		q.held = nil
 	default:
 		return
+	}
+	if pulledAt > q.resetAt.UnixMilli() {
+		q.resetEnds = time.Time{}
 	}
 	var h codec.PullMessageResponseHeader
 	sure(0, codec.DecodeHeader(answer, &h))
