@@ -49,8 +49,9 @@ var explanations = map[Cause]struct{ summary, advice string }{
 		"The lag leaves out its messages. Start that broker. If it is gone for good, run mqadmin wipeWritePerm for it."},
 	NoMaster: {"A broker has no master, and the group finishes nothing there",
 		"Start the replicas that are down. In controller mode, also check that most controllers are running."},
-	Disabled:   {"Consumption is switched off", "Enable the group."},
-	NoConsumer: {"No consumer is connected", "Start a consumer, or delete the group if it is no longer needed."},
+	Disabled: {"Consumption is switched off", "Enable the group."},
+	NoConsumer: {"No consumer is connected", "Start a consumer, or delete the group if it is no longer needed. " +
+		"If one is running, look for 'access denied' in the logs of the proxies and brokers."},
 	DamagedRecord: {"A queue waits for a replica's copy of a damaged message",
 		"Start all replicas of that broker. If one is lost for good, give the message up with skipLostArchives=true."},
 	ArchiveUnreadable: {"A queue's next message is in an archive that cannot be read",
@@ -66,7 +67,8 @@ var explanations = map[Cause]struct{ summary, advice string }{
 	MessagesPassedOver: {"Messages were passed over while the filters differed",
 		"Once all members agree, reset these queues. The messages after those offsets come again too."},
 	SharedClientID: {"Several consumers have one client id",
-		"They consume the same queues. Give each process its own instanceName."},
+		"They consume the same queues. Give each process its own instanceName. " +
+			"A single client that has just moved to another proxy looks the same, and needs no change."},
 	StuckMessage: {"One message holds the offset back",
 		"Later messages are finished. Find out why the handler for this message does not return."},
 	UnreadExpiring: {"Unread messages will soon be deleted",
@@ -237,6 +239,27 @@ type movement struct {
 	slowIn, slowOut int64
 	left            int64           // retries that a broadcasting group cannot read
 	served          map[string]bool // the brokers at which the group has finished messages
+	servedTopics    map[topicAt]bool
+}
+
+type topicAt struct{ topic, broker string }
+
+// popTarget returns the topic that the members name in order to pop a queue.
+func (g *Group) popTarget(q Progress) topicAt {
+	if parent, _, isLite := codec.SplitLiteQueue(q.Topic); isLite {
+		return topicAt{parent, q.Broker}
+	}
+	for _, prefix := range []string{codec.PopRetryTopicV1("", g.Name), codec.PopRetryTopicV2("", g.Name)} {
+		if topic, ok := strings.CutPrefix(q.Topic, prefix); ok {
+			return topicAt{topic, q.Broker}
+		}
+	}
+	return topicAt{q.Topic, q.Broker}
+}
+
+// popsReach reports whether pops are served that could have come to q. They may never come to a queue of low priority.
+func (m *movement) popsReach(g *Group, q Progress) bool {
+	return m.servedTopics[g.popTarget(q)] || q.Topic == codec.RetryTopic(g.Name) && m.served[q.Broker]
 }
 
 // heldBack reports whether requests have waited for a broker's limit between two observations.
@@ -275,7 +298,7 @@ func keepsOnePopOpen(was, q Progress) bool {
 
 func compare(before, after *Group, storm bool) (m movement) {
 	earlier := map[body.MessageQueue]Progress{}
-	m.served = map[string]bool{}
+	m.served, m.servedTopics = map[string]bool{}, map[topicAt]bool{}
 	for _, q := range before.Queues {
 		earlier[q.key()] = q
 	}
@@ -287,6 +310,9 @@ func compare(before, after *Group, storm bool) (m movement) {
 		in := int64(max(q.End-was.End, 0))
 		out := max(in-(q.Lag-was.Lag), 0)
 		m.in, m.out, m.served[q.Broker] = m.in+in, m.out+out, m.served[q.Broker] || out > 0
+		if out > 0 {
+			m.servedTopics[after.popTarget(q)] = true
+		}
 		switch {
 		case after.Broadcasting && codec.IsRetryTopic(q.Topic) && !after.subscribed[codec.RetryTopic(after.Name)]:
 			m.left += q.Lag
@@ -370,11 +396,11 @@ func diagnose(before, after *Group, window time.Duration, retries int64) *Diagno
 			cause = CatchingUp
 		}
 		f := d.add(cause, m.slow, "these queues get {0} and finish {1} messages a second", rate(m.slowIn), rate(m.slowOut))
-		// Pops may never come to a queue of low priority, although they are served.
-		atWork := func(q Progress) bool { return q.busy || q.Popped && m.served[q.Broker] }
+		atWork := func(q Progress) bool { return q.busy || q.Popped && m.popsReach(after, q) }
 		if m.slowOut == 0 && !slices.ContainsFunc(m.slow, atWork) {
 			f.Summary = "The consumers fetch or commit nothing"
-			f.Advice = "After a failover, clients need up to 30 s to find the master. Otherwise look for a paused member."
+			f.Advice = "After a failover, clients need up to 30 s to find the master. " +
+				"Otherwise look for a paused member, and for 'access denied' in the logs of the proxies and brokers."
 		}
 	}
 	if len(m.uncommitted) > 0 {

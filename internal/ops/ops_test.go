@@ -92,6 +92,25 @@ func TestDiagnose(t *testing.T) {
 	f(5, 1, 0, func(_ *Group, q *Progress) { q.Ordered = true }, SlowConsumers)
 }
 
+// Work on another topic does not show that a handler is slow: the consumers' user may have lost its rights to this one.
+func TestATopicThatNobodyPopsIsNotBlamedOnTheHandler(t *testing.T) {
+	f := func(served, waiting, advice string) {
+		t.Helper()
+		group := func(end codec.QueueOffset) *Group {
+			return &Group{Name: "g", Members: []Member{{}}, Queues: []Progress{{Topic: served, End: end, Popped: true},
+				{Topic: waiting, Queue: 1, End: 100, Lag: 100, Popped: true}}}
+		}
+		require.Contains(t, diagnose(group(0), group(5), time.Second, 0).Findings[0].Advice, advice)
+	}
+	f("T", "T", "handler")
+	f("T", "%RETRY%g_T", "handler")
+	f("T", "%RETRY%g+T", "handler")
+	f("T", "%RETRY%g", "handler")
+	f("%LMQ%$T$a", "%LMQ%$T$b", "handler")
+	f("U", "T", "access denied")
+	f("U", "%RETRY%g_T", "access denied")
+}
+
 func TestAHungHandlerOfTheLastMessageIsNamed(t *testing.T) {
 	for age, want := range map[float64]Cause{29: SlowConsumers, 30: StuckMessage} {
 		g := &Group{Members: []Member{{}}, Queues: []Progress{{Committed: 7, End: 8, Lag: 1, InFlight: 1, LagSeconds: age,

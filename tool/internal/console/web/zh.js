@@ -376,13 +376,15 @@ export default {
     '请在主题的 perm 或 brokerPermission 中恢复读权限，或解除该消费组对此主题的禁读设置。',
   '{0} on {1}': '{1} 上的 {0}',
   'No consumer is connected': '没有在线的消费者',
-  'Start a consumer, or delete the group if it is no longer needed.': '请启动消费者；如不再需要，可删除该消费组。',
+  "Start a consumer, or delete the group if it is no longer needed. If one is running, look for 'access denied' in the logs of the proxies and brokers.":
+    '请启动消费者；如不再需要，可删除该消费组。如果消费者正在运行，请在 Proxy 和 Broker 的日志中查找“access denied”。',
   'The members subscribe differently': '订阅关系不一致',
   'Give all members the same topics and filters, or use separate groups. Until then messages are skipped or left.': '请让所有成员使用相同的主题和过滤条件，或拆分消费组，否则消息会被跳过或堆积。',
   'Messages were passed over while the filters differed': '过滤条件不一致期间有消息被跳过',
   'Once all members agree, reset these queues. The messages after those offsets come again too.': '待所有成员一致后，请重置这些队列。这些位点之后的消息也会再次投递。',
   'Several consumers have one client id': '多个消费者使用同一个客户端 ID',
-  'They consume the same queues. Give each process its own instanceName.': '它们会消费相同的队列。请为每个进程设置不同的 instanceName。',
+  'They consume the same queues. Give each process its own instanceName. A single client that has just moved to another proxy looks the same, and needs no change.':
+    '它们会消费相同的队列。请为每个进程设置不同的 instanceName。刚切换到另一个 Proxy 的单个客户端也会如此显示，此时无需处理。',
   'Order is kept within each': '保序范围',
   'Blocked keys': '被阻塞的消息组',
   'Message group': '消息组',
@@ -461,8 +463,8 @@ export default {
   'The handler may only be slow. If the queue still waits in 30 s, fix the handler for this message.':
     '也可能只是处理较慢。如果 30 秒后队列仍在等待，请修复该消息的处理逻辑。',
   'The consumers fetch or commit nothing': '消费者没有拉取消息或提交位点',
-  'After a failover, clients need up to 30 s to find the master. Otherwise look for a paused member.':
-    '故障切换后，客户端最多需要 30 秒才能找到主节点。否则请检查是否有成员已暂停。',
+  "After a failover, clients need up to 30 s to find the master. Otherwise look for a paused member, and for 'access denied' in the logs of the proxies and brokers.":
+    '故障切换后，客户端最多需要 30 秒才能找到主节点。否则请检查是否有成员已暂停，并在 Proxy 和 Broker 的日志中查找“access denied”。',
   'resent singly': '已单独重发',
   'no progress for {0} minutes': '已有 {0} 分钟没有进展',
   'no progress for at least {0} s': '至少 {0} 秒没有进展',
