@@ -1,7 +1,9 @@
 package proxy_test
 
 import (
+	"context"
 	"testing"
+	"time"
 
 	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 	"github.com/stretchr/testify/require"
@@ -65,27 +67,44 @@ func TestTopicThatIsMadeAgainHasItsNewType(t *testing.T) {
 	require.Equal(t, []pb.MessageType{pb.MessageType_DELAY}, route[0].AcceptMessageTypes)
 }
 
-// A push consumer decides at its start whether it keeps the order.
-func TestConsumerThatStartsGetsTheCurrentSettingsOfItsGroup(t *testing.T) {
+// startPushConsumerOfG returns a function that awaits the next settings that the proxy sends to c.
+func (s *system) startPushConsumerOfG(c *grpcclient.Client) (next func() *pb.Settings) {
+	ctx, cancel := context.WithTimeout(s.Context(), 30*time.Second)
+	s.Cleanup(cancel)
+	stream, err := c.API.Telemetry(c.Context(ctx))
+	require.NoError(s, err)
+	require.NoError(s, stream.Send(&pb.TelemetryCommand{Command: &pb.TelemetryCommand_Settings{Settings: &pb.Settings{
+		ClientType: pb.ClientType_PUSH_CONSUMER.Enum(),
+		PubSub:     &pb.Settings_Subscription{Subscription: &pb.Subscription{Group: &pb.Resource{Name: "G"}}}}}}))
+	return func() *pb.Settings {
+		answer, err := stream.Recv()
+		require.NoError(s, err)
+		return answer.GetSettings()
+	}
+}
+
+// A push consumer decides at its start whether it keeps the order. It counts the attempts of an ordered message itself, and
+// asks for its settings only every 5 minutes.
+func TestPushConsumersGetTheCurrentSettingsOfTheirGroup(t *testing.T) {
 	t.Parallel()
 	s := newSystem(t, enforcing)
 	p := s.addProxy(enforcing)
-	start := func() *pb.Settings {
-		c := s.grpcClient(p, grpcclient.Options{Topic: "T", Group: "G", Credentials: root})
-		stream, err := c.API.Telemetry(c.Context(t.Context()))
-		require.NoError(t, err)
-		require.NoError(t, stream.Send(&pb.TelemetryCommand{Command: &pb.TelemetryCommand_Settings{Settings: &pb.Settings{
-			ClientType: pb.ClientType_PUSH_CONSUMER.Enum(),
-			PubSub:     &pb.Settings_Subscription{Subscription: &pb.Subscription{Group: &pb.Resource{Name: "G"}}}}}}))
-		answer, err := stream.Recv()
-		require.NoError(t, err)
-		return answer.GetSettings()
+	options := grpcclient.Options{Topic: "T", Group: "G", Credentials: root}
+	running := s.grpcClient(p, options)
+	next := s.startPushConsumerOfG(running)
+	require.False(t, next().GetSubscription().GetFifo())
+	for _, retries := range []int32{99, 2} {
+		require.NoError(t, running.Heartbeat(t.Context()), "it sends nothing while the group is unchanged")
+		g := body.NewSubscriptionGroupConfig("G")
+		g.ConsumeMessageOrderly, g.RetryMaxTimes = true, retries
+		require.NoError(t, s.admin.CreateGroup(t.Context(), s.addr("a"), g))
+		settings := s.startPushConsumerOfG(s.grpcClient(p, options))()
+		require.True(t, settings.GetSubscription().GetFifo())
+		require.Equal(t, retries+1, settings.BackoffPolicy.MaxAttempts)
+
+		require.NoError(t, running.Heartbeat(t.Context()))
+		settings = next()
+		require.False(t, settings.GetSubscription().GetFifo())
+		require.Equal(t, retries+1, settings.BackoffPolicy.MaxAttempts)
 	}
-	require.False(t, start().GetSubscription().GetFifo())
-	g := body.NewSubscriptionGroupConfig("G")
-	g.ConsumeMessageOrderly, g.RetryMaxTimes = true, 99
-	require.NoError(t, s.admin.CreateGroup(t.Context(), s.addr("a"), g))
-	settings := start()
-	require.True(t, settings.GetSubscription().GetFifo())
-	require.EqualValues(t, 100, settings.BackoffPolicy.MaxAttempts)
 }

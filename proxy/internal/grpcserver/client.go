@@ -216,7 +216,11 @@ func (s *Server) heartbeat(c *call, req *v2.HeartbeatRequest) (proto.Message, er
 			return nil, err
 		}
 	}
-	return &v2.HeartbeatResponse{Status: statusOK}, cl.register(c, nil)
+	err = cl.register(c, nil)
+	if t := cl.stream.Load(); err == nil && t != nil && len(hb.ConsumerDataSet) > 0 {
+		s.updateRetryPolicy(c, t, hb.ConsumerDataSet[0].GroupName)
+	}
+	return &v2.HeartbeatResponse{Status: statusOK}, err
 }
 
 func (s *Server) terminate(c *call, _ *v2.NotifyClientTerminationRequest) (proto.Message, error) {

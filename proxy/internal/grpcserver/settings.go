@@ -2,12 +2,14 @@ package grpcserver
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"math"
 	"slices"
 	"time"
 
 	v2 "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"skylark/codec"
@@ -55,8 +57,38 @@ func (s *Server) exchangeSettings(t *telemetryStream, settings *v2.Settings, siz
 	if err := cl.register(c, change); err != nil { // its heartbeats try again, and report the error
 		s.o.Log.Warn("client not registered", "client", c.key.id, "remote", c.Remote, "error", err)
 	}
-	settings.Metric = &v2.Metric{}
-	return c.send(&v2.TelemetryCommand{Status: statusOK, Command: &v2.TelemetryCommand_Settings{Settings: settings}})
+	settings.Metric, t.pushSettings = &v2.Metric{}, nil
+	if kind := settings.GetClientType(); kind == v2.ClientType_PUSH_CONSUMER || kind == v2.ClientType_LITE_PUSH_CONSUMER {
+		t.pushSettings = settings
+	}
+	return c.send(settingsCommand(settings))
+}
+
+func settingsCommand(settings *v2.Settings) *v2.TelemetryCommand {
+	return &v2.TelemetryCommand{Status: statusOK, Command: &v2.TelemetryCommand_Settings{Settings: settings}}
+}
+
+// updateRetryPolicy tells a push consumer of a change to its group's retries. The SDKs decide themselves when an ordered
+// message becomes a dead letter, and ask for their settings only every 5 minutes. Each heartbeat calls it.
+func (s *Server) updateRetryPolicy(c *call, t *telemetryStream, group string) {
+	g, err := s.o.Backend.Group(c.ctx, group)
+	if err != nil {
+		return
+	}
+	policy := retryPolicy(g)
+	ctx, cancel := context.WithTimeout(c.ctx, time.Second) // the client may have stopped reading
+	defer cancel()
+	select {
+	case t.writing <- struct{}{}:
+	case <-ctx.Done():
+		return
+	}
+	if t.pushSettings == nil || proto.Equal(t.pushSettings.BackoffPolicy, policy) {
+		<-t.writing
+		return
+	}
+	t.pushSettings.BackoffPolicy = policy
+	go t.sendAndUnlock(settingsCommand(t.pushSettings))
 }
 
 // leftOut collects the refusals of single topics in a client's settings. They do not end the stream, which the other topics

@@ -24,6 +24,8 @@ type telemetryStream struct {
 	client  *client       // only the handler uses it
 	writing chan struct{} // a lock that can be awaited with a deadline
 	waiting sync.Map      // of chan *v2.TelemetryCommand, by nonce
+	// pushSettings are the last settings that a push consumer was sent. The lock writing guards them.
+	pushSettings *v2.Settings
 	// namespace is that of the client's settings. It is set before the client points to the stream.
 	namespace atomic.Pointer[string]
 }
@@ -73,11 +75,13 @@ func (t *telemetryStream) write(ctx context.Context, cmd *v2.TelemetryCommand) e
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	go func() {
-		_ = t.call.send(cmd) // an error ends the stream
-		<-t.writing
-	}()
+	go t.sendAndUnlock(cmd)
 	return nil
+}
+
+func (t *telemetryStream) sendAndUnlock(cmd *v2.TelemetryCommand) {
+	_ = t.call.send(cmd) // an error ends the stream
+	<-t.writing
 }
 
 // ask sends a command and waits for the answer with the same nonce.
