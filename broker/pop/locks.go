@@ -1,7 +1,12 @@
 package pop
 
+import "skylark/codec"
+
 // A queue is consumed in order either by a puller that has locked it, or by orderly pops. Each kind announces itself before
 // it looks for the other: a pop sets queue.ordering, and the lock table calls Delivering with its own lock.
+//
+// No order outlives a lock: the puller repeats the messages that were acknowledged beyond the offset, and may stop among
+// them. Pops that then skipped the rest would leave a key at an old message.
 
 // lastCommitTime is how long pops wait after a lock has ended, in ms. A Java consumer that shuts down commits after it has
 // unlocked. Pops would repeat some of its messages, and then jump over the later ones of the same keys.
@@ -12,11 +17,45 @@ func (s *Service) awaitsUnlock(q *queue) bool {
 	if s.isLocked(q.queueKey) {
 		q.lockedUntil = s.steady() + lastCommitTime
 		s.activate(q)
-		if !s.order.isOpen(q.queueKey) { // the puller repeats the acknowledged messages too, and may stop among them
-			s.order.clear(q.queueKey)
+		if !s.isOpen(q.queueKey) { // else a start has revived a lock that had expired before the pop
+			s.endOrder(q)
 		}
 	}
 	return q.lockedUntil != 0 && q.lockedUntil > s.steady()
+}
+
+// endOrder has the pops of either scope begin again at the group's offset. Called with q.mu.
+func (s *Service) endOrder(q *queue) {
+	if s.hasOrder(q.queueKey) {
+		s.beginAt(q, -1)
+		s.noteForeignCommit(q)            // a start follows no record from before beginAt
+		_ = s.endKeyed(s.table.Load(), q) // for an acting master, which records nothing
+	}
+}
+
+// HasOrder reports whether EndOrder has work to do. It does not wait.
+func (s *Service) HasOrder(q GroupQueue) bool {
+	return (s.acting.Load() || !s.o.Follower()) && s.hasOrder(queueKey{q.Topic, q.Group, q.QueueID})
+}
+
+// EndOrder follows the grant or renewal of a lock. The puller may be told once the log is durable up to the result.
+func (s *Service) EndOrder(of GroupQueue) codec.PhyOffset {
+	q := s.lockQueue(queueKey{of.Topic, of.Group, of.QueueID})
+	defer q.mu.Unlock()
+	if s.endOrder(q); !s.leads() {
+		return 0
+	}
+	return codec.PhyOffset(s.lastRecord.Load())
+}
+
+// inheritLocks ends the orders of the queues that were locked before this master began to serve.
+func (s *Service) inheritLocks(t *table) {
+	var ordered []queueKey
+	s.order.each(func(k queueKey, _ *orderInfo) { ordered = append(ordered, k) })
+	t.eachKeyed(func(d *deliveries) { ordered = append(ordered, d.queueKey) })
+	for _, k := range ordered {
+		s.leavesToPuller(&Request{Order: true}, k)
+	}
 }
 
 // leavesToPuller is awaitsUnlock for a request that takes nothing. It adds no state for a queue that nobody has locked.
@@ -36,7 +75,13 @@ func (s *Service) isLocked(k queueKey) bool {
 // Delivering reports whether a consumer may have messages of a queue from an orderly pop. It does not wait.
 func (s *Service) Delivering(of GroupQueue) bool {
 	k := queueKey{of.Topic, of.Group, of.QueueID}
-	if q := s.peekQueue(k); q != nil && q.ordering.Load() || s.order.isOpen(k) {
+	q := s.peekQueue(k)
+	return q != nil && q.ordering.Load() || s.isOpen(k)
+}
+
+// isOpen is Delivering without the pops that are at work.
+func (s *Service) isOpen(k queueKey) bool {
+	if s.order.isOpen(k) {
 		return true
 	}
 	t := s.table.Load()

@@ -182,6 +182,7 @@ func (s *Service) takeOver(t *table) {
 	s.resumeFrom = -1
 	s.order.each(s.order.resume)
 	t.serving.Store(true)
+	s.inheritLocks(t)
 }
 
 // resign forgets what only a master has.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"path"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -140,10 +141,27 @@ func (svc *Service) countEvent(e stats.Event, group, topic string) {
 // Engine returns the POP state.
 func (svc *Service) Engine() *pop.Service { return svc.engine }
 
-// Delivering is that of the engine, for a queue as a client names it. Without the timer, the engine never starts.
+// popped converts a queue as a client names it, and reports whether the engine serves it. Without the timer, the engine
+// never starts.
+func (svc *Service) popped(group string, q body.MessageQueue) (pop.GroupQueue, bool) {
+	return pop.GroupQueue{Topic: q.Topic, Group: group, QueueID: q.QueueID},
+		q == svc.o.Self.Queue(q.Topic, q.QueueID) && svc.o.Delivery.Engines().Timer != nil
+}
+
+// Delivering is that of the engine.
 func (svc *Service) Delivering(group string, q body.MessageQueue) bool {
-	return q == svc.o.Self.Queue(q.Topic, q.QueueID) && svc.o.Delivery.Engines().Timer != nil &&
-		svc.engine.Delivering(pop.GroupQueue{Topic: q.Topic, Group: group, QueueID: q.QueueID})
+	of, ok := svc.popped(group, q)
+	return ok && svc.engine.Delivering(of)
+}
+
+// Ordered returns the queues in which a group's orderly pops have left state, which a lock must end. It does not wait.
+func (svc *Service) Ordered(group string, queues []body.MessageQueue) (list []pop.GroupQueue) {
+	for _, q := range queues {
+		if of, ok := svc.popped(group, q); ok && svc.engine.HasOrder(of) {
+			list = append(list, pop.GroupQueue{Topic: strings.Clone(q.Topic), Group: strings.Clone(group), QueueID: q.QueueID})
+		}
+	}
+	return list
 }
 
 // Lite returns the service of lite topics.

@@ -11,6 +11,7 @@ import (
 	"skylark/broker/internal/cluster"
 	"skylark/broker/internal/durable"
 	"skylark/broker/internal/mirror"
+	"skylark/broker/internal/receive"
 	"skylark/broker/internal/tasks"
 	"skylark/broker/lock"
 	"skylark/codec"
@@ -30,6 +31,7 @@ type clientProcessor struct {
 	cluster *cluster.Node
 	durable *durable.Waiter
 	mirrors *mirror.Service
+	receive *receive.Service
 }
 
 // RebalanceNotifier returns a function that sends NOTIFY_CONSUMER_IDS_CHANGED (40).
@@ -116,9 +118,12 @@ func parseLock(r *rpc.Request, req *lock.Request) bool {
 }
 
 // locks serves on the event loop, which keeps the order of a connection: a client asks for a queue again without awaiting
-// its unlock. Workers get the requests for many queues, and those that must go to the source of a mirror.
+// its unlock. Workers get the requests for many queues, those that must go to the source of a mirror, and the locks that
+// must end the order of pops.
 func (p *clientProcessor) locks(o *Options, serve func(*rpc.Request, *lock.Request) response) reqtable.Handler {
-	h := onLoopIf(handle(parseLock, progress(o, serve)), func(*rpc.Request, *lock.Request) bool { return !p.mirrors.Refers() })
+	h := onLoopIf(handle(parseLock, progress(o, serve)), func(r *rpc.Request, req *lock.Request) bool {
+		return !p.mirrors.Refers() && (r.Cmd.Code == codec.ReqUnlockBatchMQ || p.receive.Ordered(req.Group, req.Queues) == nil)
+	})
 	h.MaxLoopBytes = 2048
 	return h
 }
@@ -136,7 +141,19 @@ func (p *clientProcessor) lock(r *rpc.Request, req *lock.Request) response {
 	if req.Queues, err = p.shareLocks(r, req); err != nil {
 		return result(err)
 	}
-	return jsonBody(&body.LockBatchResponseBody{LockOKMQSet: p.clients.Lock(r.Conn(), *req)})
+	held := p.clients.Lock(r.Conn(), *req)
+	resp := jsonBody(&body.LockBatchResponseBody{LockOKMQSet: held})
+	if r.OnLoop() {
+		return resp
+	}
+	var end codec.PhyOffset
+	for _, q := range p.receive.Ordered(req.Group, held) {
+		end = p.receive.Engine().EndOrder(q)
+	}
+	if end == 0 {
+		return resp
+	}
+	return whenConfirmed(r, p.durable, end, resp)
 }
 
 func (p *clientProcessor) unlock(r *rpc.Request, req *lock.Request) response {

@@ -1,6 +1,7 @@
 package pop_test
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -10,6 +11,8 @@ import (
 	. "skylark/broker/internal/brokertest"
 	"skylark/broker/lock"
 	"skylark/codec"
+	"skylark/codec/body"
+	"skylark/internal/clock"
 )
 
 // During a deploy, a group has both orderly remoting consumers and gRPC consumers.
@@ -145,4 +148,82 @@ func TestResetAndDeletionLetAQueueBeLocked(t *testing.T) {
 		require.NoError(t, b.Manage.DeleteGroup("g", true))
 		require.NotEmpty(t, b.Lock("g", "puller", q))
 	})
+}
+
+// ackBeyondTheOffset leaves the offset at b1, whose time is over. The two messages after it are acknowledged.
+func ackBeyondTheOffset(b *Instance) {
+	ackEach(b, expectOrdered(b, 2, "a1", "a2"))
+	b.SendKeyed("b:b1", "c:c1", "c:c2")
+	got := expectOrdered(b, 3, "b1", "c1", "c2")
+	ackEach(b, got[1:])
+	b.Change(got[0], time.Millisecond)
+	Elapse(2 * time.Millisecond)
+}
+
+// The puller handles b1 and c1 and commits nothing, so the key c would end on c1. No pop comes while it has the queue.
+func TestLockEndsTheAcksBeyondTheOffset(t *testing.T) {
+	stops := map[string]func(*Instance) *Instance{"no stop": func(b *Instance) *Instance { return b },
+		"restart": (*Instance).Restart, "kill": (*Instance).Kill,
+		"power cut": func(b *Instance) *Instance { return b.PowerCut(1) }}
+	for name, stop := range stops {
+		for _, scope := range []string{"queue", "key"} {
+			for _, before := range []time.Duration{0, 12 * time.Second} { // in which all is saved
+				for _, after := range []time.Duration{0, 2 * time.Second, 6 * time.Second} {
+					t.Run(fmt.Sprint(name, "/", scope, "/", before, "/", after), func(t *testing.T) {
+						withOrderByKey(t, "flushDiskType=SYNC_FLUSH\n", func(t *testing.T, b *Instance) {
+							b.SetOrderScope(scope)
+							b.SendKeyed("a:a1", "a:a2")
+							ackBeyondTheOffset(b)
+							Elapse(before)
+							q := b.Self.Queue("T", 0)
+							require.NotEmpty(t, b.Lock("g", "puller", q))
+							b.Unlock("g", "puller", q)
+							Elapse(after)
+							b = stop(b)
+							Elapse(2 * time.Second)
+							expectOrdered(b, 32, "b1", "c1", "c2")
+						})
+					})
+				}
+			}
+		}
+	}
+}
+
+// restartWithLock gives the puller a lock that no record tells of, as an earlier release or a power cut may leave it.
+func restartWithLock(b *Instance) *Instance {
+	b.HangUpAndStop()
+	locks := lock.New(lock.Options{Clock: clock.System, MaxLive: lock.MaxLiveTime, FS: b.Setup.FS,
+		File: b.Setup.Dir + "/config/queueLocks.json"})
+	locks.Lock(lock.Request{Group: "g", ClientID: "puller", Queues: []body.MessageQueue{b.Self.Queue("T", 0)}})
+	require.NoError(b.T, locks.Close())
+	return Start(b.T, b.Setup)
+}
+
+func TestInheritedLockEndsTheAcksBeyondTheOffset(t *testing.T) {
+	withBothOrderlyKinds(t, func(t *testing.T, b *Instance) {
+		ackBeyondTheOffset(b)
+		b = restartWithLock(b)
+		b.Unlock("g", "puller", b.Self.Queue("T", 0))
+		Elapse(2 * time.Second)
+		expectOrdered(b, 32, "b1", "c1", "c2")
+	})
+}
+
+// A start can revive a lock that had expired before the pop. Only a renewal shows that its puller is still there.
+func TestInheritedLockEndsAnOpenDeliveryOnlyWhenRenewed(t *testing.T) {
+	for _, renews := range []bool{false, true} {
+		withBothOrderlyKinds(t, func(t *testing.T, b *Instance) {
+			ackBeyondTheOffset(b)
+			expectOrdered(b, 1, "b1")
+			b = restartWithLock(b)
+			var want []string
+			if renews {
+				require.NotEmpty(t, b.Lock("g", "puller", b.Self.Queue("T", 0)))
+				want = []string{"b1", "c1", "c2"}
+			}
+			Elapse(lock.MaxLiveTime + 2*time.Second)
+			expectOrdered(b, 32, want...)
+		})
+	}
 }

@@ -166,3 +166,39 @@ func TestNewMasterLocksNoQueueWithAnOpenKey(t *testing.T) {
 		})
 	})
 }
+
+// The puller may have repeated the second message and not the third. The master dies as soon as it has answered.
+func TestLockEndsTheAcksBeyondTheOffsetOnEveryMaster(t *testing.T) {
+	for _, scope := range []string{"queue", "key"} {
+		for _, unlocks := range []bool{false, true} {
+			t.Run(fmt.Sprint(scope, "/", unlocks), func(t *testing.T) {
+				singleRun(t, majority+syncFlush, func(r *rig, master *machine) {
+					pops, queue := keyedPops, slot{topic: keyedPops.topic}
+					r.must(master, putTopic(pops.topic, 1))
+					r.must(master, putOrderScope(scope))
+					for _, text := range []string{"a1", "b1", "b2"} {
+						r.must(master, client.NewSend(&codec.SendMessageHeader{Topic: []byte(pops.topic),
+							Properties: codec.Field{Value: codec.AppendProperty(nil, codec.PropShardingKey, text[:1])}}, []byte(text)))
+					}
+					elapse(time.Second)
+					for _, d := range r.deliveries(r.must(master, pops.pop(3)))[1:] {
+						r.must(master, pops.ack(d.receipt))
+					}
+					elapse(pops.invisible + time.Second)
+					if !granted(r.must(master, lockQueue(codec.ReqLockBatchMQ, pops.group, "puller", queue))) {
+						r.fatalf("the queue was not locked")
+					}
+					if unlocks {
+						r.must(master, lockQueue(codec.ReqUnlockBatchMQ, pops.group, "puller", queue))
+					}
+					master.kill()
+					master = r.awaitService()
+					r.must(master, lockQueue(codec.ReqUnlockBatchMQ, pops.group, "puller", queue))
+					if got := r.acknowledgeFor(master, pops, 3*time.Second); !slices.Equal(got, []string{"a1", "b1", "b2"}) {
+						r.failf("after the puller, the pops got %v", got)
+					}
+				})
+			})
+		}
+	}
+}
