@@ -145,7 +145,8 @@ func (s *MessageStore) QueryArchived(recs [][]byte, topic, key string, maxNum in
 }
 
 // FindRecord is ReadRecord that also looks in the archives, and tells whether it found the record there. It is for the
-// workers that serve sends: while one call waits for tiered storage, others find only what is cached.
+// workers that serve sends: while one call waits for tiered storage, others find only what is cached. While an archive may
+// have the record without knowing it, the error is not ErrNotFound.
 func (s *MessageStore) FindRecord(p PhyOffset) (rec []byte, archived bool, err error) {
 	return s.findAnywhere(p, true)
 }
@@ -160,12 +161,15 @@ func (s *MessageStore) findAnywhere(p PhyOffset, hurried bool) (rec []byte, arch
 		return rec, false, err
 	}
 	s.noticeDamage(p)
+	var doubt error
 	for _, a := range s.archives.all {
+		doubt = cmp.Or(doubt, a.MayLackRecord(int64(p))) // a listing may end the doubt after the search has begun
 		if rec, err := a.RecordAt(int64(p), hurried); rec != nil || err != nil {
 			return rec, rec != nil, err
 		}
+		doubt = cmp.Or(doubt, a.MayLackRecord(int64(p)))
 	}
-	return nil, false, err
+	return nil, false, cmp.Or(doubt, err)
 }
 
 // noticeDamage starts the repair of a record at p that has a wrong checksum, which consumers' reads may never compare. It

@@ -16,7 +16,7 @@ const CauseField = "skylarkCause"
 
 // The causes. Servers of different releases exchange these values.
 const (
-	// Expired: the message of a send-back has left the log. No repetition helps.
+	// Expired: the message of a send-back has left the log, and no archive can have it. No repetition helps.
 	Expired Cause = "expired"
 	// Unreadable: the message of a send-back could not be read for another reason.
 	Unreadable Cause = "unreadable"

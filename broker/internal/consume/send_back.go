@@ -55,6 +55,7 @@ func (svc *Service) SendBack(h *codec.ConsumerSendMsgBackRequestHeader, owner st
 // findFailed returns the messages that a send-back means. Its offset alone may mean another message by now, if it is from
 // a part of the log that a failover has cut off, or from the source of a mirror.
 func (svc *Service) findFailed(h *codec.ConsumerSendMsgBackRequestHeader) (iter.Seq[codec.Record], error) {
+	leftLog := h.Offset < svc.o.Store.MinPhyOffset() // first, because the archives are searched only for such a record
 	raw, _, err := svc.o.Store.FindRecord(h.Offset)
 	var rec codec.Record
 	if err == nil {
@@ -84,7 +85,7 @@ func (svc *Service) findFailed(h *codec.ConsumerSendMsgBackRequestHeader) (iter.
 		return failed, nil
 	case mirrors:
 		err = errors.New("it is one of the mirror's source")
-	case errors.Is(err, store.ErrNotFound) && h.Offset < svc.o.Store.MinPhyOffset():
+	case errors.Is(err, store.ErrNotFound) && leftLog:
 		return nil, resperr.Expired(h.Offset)
 	}
 	return nil, &refusal.Error{Code: codec.RespSystemError, Cause: protocol.Unreadable,

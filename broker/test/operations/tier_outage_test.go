@@ -13,6 +13,7 @@ import (
 	. "skylark/broker/internal/brokertest"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/protocol"
 	"skylark/internal/testkit/errorfs"
 )
 
@@ -97,5 +98,21 @@ func TestBrokerThatReturnsWithoutItsTierOwesNoHistory(t *testing.T) {
 		f.b, _ = startWithoutTier(f, f.b.Setup)
 		f.b.SendN("T", 1, 3)
 		require.Equal(f, []string{"m0", "m1", "m2"}, beginPopping(f, "pops", 1))
+	})
+}
+
+func TestTierOutageCallsNoMessageExpired(t *testing.T) {
+	twoBrokers(t, archiving, func(f *fleet) {
+		heal := f.archiveAddedQueue()
+		heal()
+		at := Records(f, f.a.Do(PullRequest("g", "T", 1, 0, 0)).Body)[0].PhyOffset
+		f.a.HangUpAndStop()
+		f.a, heal = startWithoutTier(f, f.a.Setup)
+		require.Equal(f, protocol.Unreadable, protocol.CauseOf(f.a.SendBack("g", at, -1, nil)))
+		heal()
+		Permitted(f, f.a.SendBack("g", at, -1, nil))
+		require.Equal(f, protocol.Expired, protocol.CauseOf(f.a.SendBack("g", at+1, -1, nil)))
+		Elapse(time.Second)
+		require.Equal(f, []string{"m0"}, Texts(f.a.All(codec.DLQTopic("g"), 0)))
 	})
 }

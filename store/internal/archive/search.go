@@ -200,6 +200,40 @@ func (a *Archive) RecordAt(phyOffset int64, hurried bool) ([]byte, error) {
 	return onCurrentSegments(func() ([]byte, error) { return a.recordAt(phyOffset, hurried) })
 }
 
+// MayLackRecord returns an error if a record from before the log may exist although RecordAt does not find it. A log offset
+// names no topic, so whatever holds up the reads of any topic counts. It does not wait.
+func (a *Archive) MayLackRecord(phyOffset int64) error {
+	switch {
+	case phyOffset >= int64(a.local.CommitLog.MinOffset()):
+		return nil
+	case !a.complete.Load() || a.listedAsSlave.Load() || a.replacing.Load():
+		return *cmp.Or(a.failure.Load(), &errLoading)
+	case a.filling():
+		return errFilling
+	}
+	covers := func(s *segment) bool { return s.firstPhy <= phyOffset && phyOffset < s.endPhy }
+	for s := range a.backfill.suspects.segments.Range {
+		if covers(new(s.(segment))) {
+			return errFilling
+		}
+	}
+	for _, sp := range a.vanished.everySpan() {
+		if covers(sp.segment) && a.stopsAtLoss() {
+			return lossError(sp.segment, "missing")
+		}
+	}
+	err := a.backfill.LacksTier()
+	for k := range a.unproven.queues.Range {
+		err = cmp.Or(err, a.awaitedProof(k.(base.QueueKey)))
+	}
+	for _, k := range a.catalog.keys() {
+		if err == nil && a.local.Queues.Lookup(k.Topic, k.QueueID) == nil { // RecordAt passes over its segments
+			err = a.Unnumbered(k)
+		}
+	}
+	return err
+}
+
 func (a *Archive) recordAt(phyOffset int64, hurried bool) ([]byte, error) {
 	var spans []span
 	for _, k := range a.catalog.keys() {
