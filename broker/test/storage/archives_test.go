@@ -12,6 +12,7 @@ import (
 	. "skylark/broker/internal/brokertest"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/protocol"
 	"skylark/internal/shared/insight"
 )
 
@@ -212,4 +213,17 @@ func TestSlaveImportsWhatAnOldMasterArchivedBeforeItHadATier(t *testing.T) {
 	require.Len(t, s.SegmentFiles(), 1)
 	require.Contains(t, s.SegmentFiles()[0], fmt.Sprintf("/%020d-%020d-", 0, 1), "what the tier has is not copied")
 	require.Equal(t, []string{"local", "tiered"}, Start(t, Setup{Conf: withTier, Dir: s.Setup.Dir}).PullFromZero("A"))
+}
+
+func TestExpiredMessageIsNoDenial(t *testing.T) {
+	b := StartBroker(t, ACLConf+ExpiringConf+"mappedFileSizeCommitLog=65536\n")
+	at, user := LogOffset(t, b.MustSend("T", 0, "", "m")), b.AddUser("reader", "Topic:T Sub", "Group:g Sub")
+	b.RollAndExpire()
+	denials := func() int {
+		return strings.Count(string(b.Call(codec.ReqGetAuditLog, nil, nil).Body), "CONSUMER_SEND_MSG_BACK")
+	}
+	require.Equal(t, protocol.Expired, protocol.CauseOf(user.SendBack("g", at, -1, nil)))
+	require.Zero(t, denials())
+	Forbidden(t, user.SendBack("other", at, -1, nil))
+	require.Equal(t, 1, denials())
 }

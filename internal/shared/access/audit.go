@@ -10,7 +10,9 @@ import (
 	"time"
 
 	"skylark/internal/clock"
+	"skylark/internal/protocol"
 	"skylark/internal/shared/insight"
+	"skylark/internal/shared/resperr"
 	"skylark/internal/wording"
 )
 
@@ -86,8 +88,12 @@ func (a *Audit) Change(user string, remote netip.AddrPort, request, target, resu
 		"target", fmt.Sprintf("%.4096s", target), "result", result)
 }
 
-// Denial records a refused request. The user may be an unverified claim.
+// Denial records a refused request, unless the check has only found that its message has expired. The user may be an
+// unverified claim.
 func (a *Audit) Denial(user string, remote netip.AddrPort, request string, why error) {
+	if resperr.CauseOf(why) == protocol.Expired {
+		return
+	}
 	a.total.Add(1)
 	if a.denied != nil {
 		a.denied(user)
