@@ -10,6 +10,7 @@ import (
 
 	"skylark/client"
 	"skylark/codec"
+	"skylark/internal/ops"
 	"skylark/internal/protocol"
 )
 
@@ -119,4 +120,31 @@ func TestCommitDoesNotFollowATopicToAnotherBroker(t *testing.T) {
 	})
 	assert.ErrorContains(t, c.commit("M", 1), "bname")
 	assert.Zero(t, s.offsetAt("b", "M"))
+}
+
+// A proxy without an account may read no record, so it cannot look for the broker of a half message.
+func TestTransactionEndsAfterARetirement(t *testing.T) {
+	t.Parallel()
+	s := newSystem(t, enforcing)
+	s.brokers["b"] = s.startBroker("b", enforcing)
+	s.addTopic("b", "T", "MIXED")
+	admin := ops.NewClient(client.NewDialer(waitLimit), waitLimit)
+	defer admin.Close()
+	session := ops.NewSession(ops.Target{Client: admin, NameServers: []string{s.namesrv}, User: root})
+	plan, err := session.RetireBroker(t.Context(),
+		&ops.RetireArgs{BrokerArgs: ops.BrokerArgs{Name: "b"}, Grace: "0s", Wait: "1m", Force: true})
+	require.NoError(t, err)
+	require.NoError(t, plan.Run(t.Context(), nil))
+	s.stopBroker("b")
+	for _, settings := range []string{enforcing, ""} {
+		c := s.dial(s.addProxy(settings).RemotingAddr(), client.Options{Credentials: root})
+		half, err := c.send("", "T", halfProperties)
+		require.NoError(t, err)
+		_, at, err := codec.ParseOffsetMsgID(half.MsgIDs[0])
+		require.NoError(t, err)
+		_, err = c.ask(codec.ReqEndTransaction, &codec.EndTransactionRequestHeader{ProducerGroup: "P", CommitLogOffset: at,
+			MsgID: "ID", TranStateTableOffset: half.QueueOffset, CommitOrRollback: codec.SysFlagTransactionCommit}, nil)
+		assert.NoError(t, err, settings)
+		assert.NoError(t, c.commit("T", 0), settings)
+	}
 }

@@ -40,6 +40,11 @@ func (s *session) authorize(r *request) (err error) {
 	return err
 }
 
+// keepsSignature reports whether a request reaches the brokers with the client's signature. The proxy may have no rights.
+func (s *session) keepsSignature(r *request) bool {
+	return s.cluster.Access.Credentials().AccessKey == "" && r.cmd.Get(codec.ExtAccessKey) != ""
+}
+
 // retry returns the header of a send to a retry topic, or nil.
 func (r *request) retry() *codec.SendMessageHeader {
 	if h, ok := r.args.(*codec.SendMessageHeader); ok && codec.IsRetryTopic(access.Borrow(h.Topic)) {

@@ -78,6 +78,10 @@ func (s *session) suitsAnyBroker(r *request, topic string) bool {
 		kind, _ := s.cluster.CachedMessageType(topic)
 		return kind != "FIFO"
 	}
+	if r.cmd.Code == codec.ReqEndTransaction {
+		// A search without rights would end no transaction at all. The broker compares the producer group and two offsets.
+		return s.keepsSignature(r)
+	}
 	return r.isReply() || r.cmd.Code == codec.ReqQueryMessage
 }
 

@@ -77,7 +77,7 @@ func (s *session) unregister(r *request) {
 // It returns nil if no group is left, or if the heartbeat needs the client's own signature.
 func (s *session) heartbeatWithout(left *codec.UnregisterClientRequestHeader) *request {
 	last := s.registration.Load()
-	if last == nil || s.cluster.Access.Credentials().AccessKey == "" && last.request.cmd.Get(codec.ExtAccessKey) != "" {
+	if last == nil || s.keepsSignature(last.request) {
 		return nil
 	}
 	next, cmd, hb := *last.request, *last.request.cmd, *last.request.args.(*body.HeartbeatData)
