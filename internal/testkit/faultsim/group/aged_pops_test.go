@@ -16,7 +16,7 @@ func TestNewReplicaKnowsTheOrderedAcksOfArchivedMessages(t *testing.T) {
 		t.Run(scope, func(t *testing.T) {
 			singleRun(t, majority+expiring, func(r *rig, master *machine) {
 				r.must(master, putTopicWith(keyedPops.topic, 1, longReserve))
-				r.must(master, putOrderScope(scope))
+				r.must(master, putOrderScope(keyedPops.group, scope))
 				r.sendKeys(master, "aabbb")
 				for _, d := range r.deliveries(r.must(master, keyedPops.pop(9)))[2:] {
 					r.must(master, keyedPops.ack(d.receipt))
@@ -53,7 +53,7 @@ func TestNewReplicaKnowsTheOpenKeysOfArchivedMessages(t *testing.T) {
 			return got
 		}
 		r.must(master, putTopicWith(p.topic, 1, longReserve))
-		r.must(master, putOrderScope("key"))
+		r.must(master, putOrderScope(keyedPops.group, "key"))
 		r.sendKeys(master, "aaabca")
 		r.must(master, p.ack(expect(1, 0)[0].receipt))
 		end := r.rollLog(master)

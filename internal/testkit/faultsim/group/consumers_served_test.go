@@ -77,7 +77,7 @@ func (r *rig) expectConsumersServed(master *machine, b backlog) {
 	for _, req := range append(b.decisions, lockQueue(codec.ReqUnlockBatchMQ, consumers, "holder", queue),
 		commit(consumers, at(3)), putGroup("popping", 16), putGroup("ordered", 16), putGroup("gone", 1), reset("gone", at(1)),
 		deleteGroup("gone"), putTopic("gone", 1), purge("gone"), deleteTopic("gone"), putMode("popping", topic, 0),
-		putOrderScope("key"),
+		putOrderScope(keyedPops.group, "key"),
 		sendBack(consumers, r.readQueue(master, consumers, queue)[0].phyOffset)) {
 		do(req)
 	}

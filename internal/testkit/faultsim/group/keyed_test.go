@@ -15,10 +15,20 @@ const keyedCount, keyedKeys = 60, 7
 
 var keyedPops = popper{group: "keyed", topic: "Keyed", invisible: 4 * time.Second, orderly: true}
 
-func putOrderScope(scope string) *codec.Command {
-	g := body.NewSubscriptionGroupConfig(keyedPops.group)
+func putOrderScope(group, scope string) *codec.Command {
+	g := body.NewSubscriptionGroupConfig(group)
 	g.Attributes = map[string]string{"+order.scope": scope}
 	return request(codec.ReqUpdateAndCreateSubscriptionGroup, nil, g)
+}
+
+// sendKeyed sends messages whose keys take turns.
+func sendKeyed(topic string, count int) *codec.Command {
+	var data []byte
+	for i := range count {
+		data = sure(codec.AppendBatchEntry(data, codec.BatchEntry{Body: []byte("k"),
+			Properties: codec.AppendProperty(nil, codec.PropShardingKey, fmt.Sprint(i%keyedKeys))}))
+	}
+	return client.NewSend(&codec.SendMessageHeader{Topic: []byte(topic), Batch: true}, data)
 }
 
 // receiveKind is what a pop asks for. A proxy asks for oneKey for a gRPC push consumer, and for onePerKey if its SDK goes on
@@ -47,14 +57,9 @@ type keyedConsumer struct {
 
 func (c *keyedConsumer) setUp(master *machine) {
 	c.must(master, putTopicWith(keyedPops.topic, 1, longReserve))
-	c.must(master, putOrderScope("key"))
+	c.must(master, putOrderScope(keyedPops.group, "key"))
 	c.byKey = true
-	var data []byte
-	for i := range keyedCount {
-		data = sure(codec.AppendBatchEntry(data, codec.BatchEntry{Body: []byte("k"),
-			Properties: codec.AppendProperty(nil, codec.PropShardingKey, fmt.Sprint(i%keyedKeys))}))
-	}
-	c.must(master, client.NewSend(&codec.SendMessageHeader{Topic: []byte(keyedPops.topic), Batch: true}, data))
+	c.must(master, sendKeyed(keyedPops.topic, keyedCount))
 	for key := range codec.QueueOffset(keyedKeys) {
 		c.done[key], c.perhapsDone[key] = key, key
 	}
@@ -64,7 +69,7 @@ func (c *keyedConsumer) step() {
 	switch n := c.session.rnd.IntN(20); {
 	case n == 0:
 		scope := pick(c.session.rnd, "key", "key", "queue")
-		answer := c.call(putOrderScope(scope), "order by "+scope)
+		answer := c.call(putOrderScope(keyedPops.group, scope), "order by "+scope)
 		c.unanswered = c.unanswered || scope == "queue" && answer == nil
 		c.byKey = scope == "key" && !c.unanswered && (succeeded(answer) || c.byKey)
 	case n < 12 && len(c.held) > 0:
@@ -92,7 +97,7 @@ func (c *keyedConsumer) popSome(count int, kind receiveKind) int {
 		case follows && at != before+keyedKeys, !follows && at > c.perhapsDone[key]:
 			c.failf("keyed message skipped: offset %d overtakes one of its key", at)
 		case follows:
-		case c.firstHeld(key) >= 0:
+		case firstHeld(c.held, key) >= 0:
 			c.failf("two holders of a key: offset %d is popped while its key is held", at)
 		case at < c.done[key]:
 			c.failf("keyed ack undone: offset %d comes again", at)
@@ -104,12 +109,12 @@ func (c *keyedConsumer) popSome(count int, kind receiveKind) int {
 	return len(got)
 }
 
-func (c *keyedConsumer) firstHeld(key codec.QueueOffset) int {
-	return slices.IndexFunc(c.held, func(h heldMessage) bool { return h.at.offset%keyedKeys == key })
+func firstHeld(held []heldMessage, key codec.QueueOffset) int {
+	return slices.IndexFunc(held, func(h heldMessage) bool { return h.at.offset%keyedKeys == key })
 }
 
 func (c *keyedConsumer) acknowledge(key codec.QueueOffset) {
-	i := c.firstHeld(key)
+	i := firstHeld(c.held, key)
 	h := c.held[i]
 	c.held, c.perhapsDone[key] = slices.Delete(c.held, i, i+1), max(c.perhapsDone[key], h.at.offset+keyedKeys)
 	switch answer := c.call(keyedPops.ack(h.receipt), fmt.Sprint("keyed ack ", h.at.offset)); {
@@ -145,7 +150,7 @@ func TestNewMasterLocksNoQueueWithAnOpenKey(t *testing.T) {
 		pops := keyedPops
 		pops.invisible = time.Hour
 		r.must(master, putTopic(pops.topic, 1))
-		r.must(master, putOrderScope("key"))
+		r.must(master, putOrderScope(keyedPops.group, "key"))
 		r.must(master, client.NewSend(&codec.SendMessageHeader{Topic: []byte(pops.topic)}, []byte("k")))
 		elapse(time.Second)
 		r.net.add(linkFault{port: replicationPort, delay: 200 * time.Millisecond})
@@ -175,7 +180,7 @@ func TestLockEndsTheAcksBeyondTheOffsetOnEveryMaster(t *testing.T) {
 				singleRun(t, majority+syncFlush, func(r *rig, master *machine) {
 					pops, queue := keyedPops, slot{topic: keyedPops.topic}
 					r.must(master, putTopic(pops.topic, 1))
-					r.must(master, putOrderScope(scope))
+					r.must(master, putOrderScope(keyedPops.group, scope))
 					for _, text := range []string{"a1", "b1", "b2"} {
 						r.must(master, client.NewSend(&codec.SendMessageHeader{Topic: []byte(pops.topic),
 							Properties: codec.Field{Value: codec.AppendProperty(nil, codec.PropShardingKey, text[:1])}}, []byte(text)))

@@ -93,6 +93,11 @@ func commit(group string, at slot) *codec.Command {
 		Topic: at.topic, QueueID: at.queueID, CommitOffset: at.offset}, nil)
 }
 
+func queryOffset(group string, in slot) *codec.Command {
+	return request(codec.ReqQueryConsumerOffset,
+		&codec.QueryConsumerOffsetRequestHeader{ConsumerGroup: group, Topic: in.topic, QueueID: in.queueID}, nil)
+}
+
 func reset(group string, to slot) *codec.Command {
 	return request(codec.ReqInvokeBrokerToResetOffset,
 		&codec.ResetOffsetRequestHeader{Group: group, Topic: to.topic,

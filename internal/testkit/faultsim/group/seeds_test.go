@@ -30,6 +30,7 @@ type world struct {
 	grower        *grower
 	switcher      *switcher
 	lite          *liteConsumer
+	deploy        *deploy
 	locker        *locker
 	administrator *administrator
 	workloads     []workload
@@ -126,6 +127,10 @@ func (w *world) setUp() {
 	if w.liteTopics {
 		w.lite = newLiteConsumer(w.rig, master)
 		w.workloads = append(w.workloads, workload{w.lite.session, w.lite.step})
+	}
+	if w.deploying {
+		w.deploy = newDeploy(w.rig, master)
+		w.workloads = append(w.workloads, workload{w.deploy.session, w.deploy.step})
 	}
 	if w.has(guarded) {
 		w.must(master, putUser(codec.ReqAuthCreateUser, policyUser, "hush-reader"))
@@ -228,13 +233,16 @@ func (w *world) finish() {
 	w.expectEqualReplicas(master)
 }
 
-// finishOptional lets the consumers of lite topics and of moving retries get all that they are owed.
+// finishOptional lets the consumers of lite topics, of moving retries and of a deploy get all that they are owed.
 func (w *world) finishOptional(master *machine) {
 	if w.liteTopics {
 		w.lite.finish(master)
 	}
 	if w.switching {
 		w.switcher.finish(master)
+	}
+	if w.deploying {
+		w.deploy.finish(master)
 	}
 }
 

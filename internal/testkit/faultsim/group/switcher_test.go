@@ -118,8 +118,7 @@ func (s *switcher) consume(failing int) {
 
 func (s *switcher) pull(name string, failing int) {
 	if _, known := s.next[name]; !known {
-		answer := s.call(request(codec.ReqQueryConsumerOffset, &codec.QueryConsumerOffsetRequestHeader{
-			ConsumerGroup: switchingPops.group, Topic: name}, nil), "ask for the offset in "+name)
+		answer := s.call(queryOffset(switchingPops.group, slot{topic: name}), "ask for the offset in "+name)
 		if succeeded(answer) {
 			s.next[name] = offsetIn(answer)
 		} else if answer == nil || answer.Code != codec.RespQueryNotFound {
