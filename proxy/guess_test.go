@@ -90,6 +90,11 @@ func TestRequestsForAnAbsentBrokerReachNoOther(t *testing.T) {
 		_, err = c.ask(codec.ReqEndTransaction, end, nil)
 		assert.NoError(t, err, when)
 	}
+	c := s.dial(s.addProxy("enableTopicMessageTypeCheck=false").RemotingAddr(), client.Options{})
+	_, err = c.send("", "T", "")
+	require.NoError(t, err)
+	_, err = c.send("", "F", codec.PropShardingKey+"\x01k\x02")
+	assert.ErrorContains(t, err, "bname", "the proxy has not looked the topic's type up yet")
 }
 
 // A consumer commits the offset of a queue when it gives that queue up.

@@ -51,9 +51,9 @@ func (s *session) relayDirectly(r *request, t *turn, of *rpc.Turn) bool {
 		!s.fitsTypeNow(r, t) {
 		return false
 	}
-	broker, topic := r.destination()
+	broker, _ := r.destination()
 	if broker == "" {
-		broker = s.onlyBroker(r, topic)
+		broker = s.cluster.SoleBroker()
 	}
 	if s.ends.before(r, broker, false) != nil {
 		return false

@@ -50,11 +50,17 @@ func (s *session) forward(r *request) {
 
 // infer returns the broker for a request that names none, or "".
 func (s *session) infer(r *request, topic string) (string, error) {
-	if broker := s.onlyBroker(r, topic); broker != "" || topic == "" {
+	if broker := s.cluster.SoleBroker(); broker != "" {
 		return broker, nil
 	}
 	topic = strings.Clone(topic)
-	if !s.suitsAnyBroker(r, topic) {
+	anyBroker := s.suitsAnyBroker(r, topic)
+	switch broker := s.cluster.OnlyBroker(); {
+	case anyBroker && broker != "":
+		return broker, nil
+	case topic == "":
+		return "", nil
+	case !anyBroker:
 		return s.cluster.OnlyHolder(s.ctx, topic)
 	}
 	if brokers, _ := s.cluster.BrokersOf(s.ctx, topic); len(brokers) == 1 || r.isReply() && len(brokers) > 0 {
@@ -63,19 +69,10 @@ func (s *session) infer(r *request, topic string) (string, error) {
 	return "", nil
 }
 
-// onlyBroker is the part of infer that needs no route. It does not wait.
-func (s *session) onlyBroker(r *request, topic string) string {
-	// In this order, because a second broker is noted before it is listed.
-	if broker := s.cluster.OnlyBroker(); broker != "" && (s.cluster.HasHadOneBroker() || s.suitsAnyBroker(r, topic)) {
-		return broker
-	}
-	return ""
-}
-
 // suitsAnyBroker reports whether a request does no harm at another broker than the one that the client means.
 func (s *session) suitsAnyBroker(r *request, topic string) bool {
 	if protocol.Is(r.cmd.Code, protocol.Send) {
-		kind, _ := s.cluster.CachedMessageType(topic)
+		kind, _ := s.cluster.MessageType(s.ctx, topic)
 		return kind != "FIFO"
 	}
 	if r.cmd.Code == codec.ReqEndTransaction {

@@ -177,7 +177,7 @@ func (d directory) bestFirst(names []string) []string {
 }
 
 // OnlyBroker returns the broker name if the name servers know exactly one, and otherwise "". Clients may still know
-// another, unless HasHadOneBroker.
+// another; see SoleBroker.
 func (c *Cluster) OnlyBroker() string {
 	renamed := func(d detour) bool { return d.Active() && d.Source != d.target }
 	if brokers := *c.brokers.Load(); len(brokers) == 1 && !c.detours.Load().any(renamed) {

@@ -109,9 +109,13 @@ func (c *Cluster) NoteRouted(ctx context.Context, topic, broker string) {
 	c.holders(topic)[broker] = time.Time{}
 }
 
-// HasHadOneBroker reports whether neither the proxy nor the name servers remember a second broker name.
-func (c *Cluster) HasHadOneBroker() bool {
-	return c.sightings.asked.Load() && !c.sightings.several.Load()
+// SoleBroker is OnlyBroker if neither the proxy nor the name servers remember a second broker name. It does not wait.
+func (c *Cluster) SoleBroker() string {
+	// In this order, because a second broker is noted before it is listed.
+	if broker := c.OnlyBroker(); c.sightings.asked.Load() && !c.sightings.several.Load() {
+		return broker
+	}
+	return ""
 }
 
 // OnlyHolder returns the broker of a topic, or "" if its route has several. It returns an error if there is no route, or

@@ -31,7 +31,7 @@ func TestBrokerThatHasLeftARouteStillCounts(t *testing.T) {
 				require.Equal(t, want == "", err != nil)
 				elapse(routeGrace * 2 / 3)
 			}
-			require.Equal(t, c.nameServer == java, s.HasHadOneBroker())
+			require.Equal(t, c.nameServer == java, s.SoleBroker() == "a")
 		})
 	}
 }
@@ -39,10 +39,10 @@ func TestBrokerThatHasLeftARouteStillCounts(t *testing.T) {
 // RocketMQ's name servers remember nothing.
 func TestProxyRemembersThatThereWasASecondBroker(t *testing.T) {
 	play(t, "", func(t *testing.T, s *scene) {
-		require.True(t, s.HasHadOneBroker())
+		require.Equal(t, "a", s.SoleBroker())
 		s.noteBrokers(directory{"a": {}, "b": {}})
 		elapse(2 * unlistedGrace)
 		require.Equal(t, "a", s.OnlyBroker())
-		require.False(t, s.HasHadOneBroker())
+		require.Empty(t, s.SoleBroker())
 	})
 }
