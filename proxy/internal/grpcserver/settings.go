@@ -71,13 +71,14 @@ func settingsCommand(settings *v2.Settings) *v2.TelemetryCommand {
 // updateRetryPolicy tells a push consumer of a change to its group's retries. The SDKs decide themselves when an ordered
 // message becomes a dead letter, and ask for their settings only every 5 minutes. Each heartbeat calls it.
 func (s *Server) updateRetryPolicy(c *call, t *telemetryStream, group string) {
-	g, err := s.o.Backend.Group(c.ctx, group)
+	// A broker may hang, or the client may have stopped reading. Its heartbeat has 3 s, of which registering may take 2.
+	ctx, cancel := context.WithTimeout(c.ctx, 500*time.Millisecond)
+	defer cancel()
+	g, err := s.o.Backend.Group(ctx, group)
 	if err != nil {
 		return
 	}
 	policy := retryPolicy(g)
-	ctx, cancel := context.WithTimeout(c.ctx, time.Second) // the client may have stopped reading
-	defer cancel()
 	select {
 	case t.writing <- struct{}{}:
 	case <-ctx.Done():
