@@ -3,6 +3,7 @@ package pop_test
 import (
 	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -13,6 +14,7 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/clock"
+	"skylark/internal/vfs"
 )
 
 // During a deploy, a group has both orderly remoting consumers and gRPC consumers.
@@ -224,6 +226,28 @@ func TestInheritedLockEndsAnOpenDeliveryOnlyWhenRenewed(t *testing.T) {
 			}
 			Elapse(lock.MaxLiveTime + 2*time.Second)
 			expectOrdered(b, 32, want...)
+		})
+	}
+}
+
+func TestLockEndsAnOrderOnAFullDisk(t *testing.T) {
+	for _, scope := range []string{"queue", "key"} {
+		synctest.Test(t, func(t *testing.T) {
+			fs := &fillingFS{FS: vfs.NewMem()}
+			b := Start(t, Setup{Virtual: true, FS: fs,
+				Conf: PopConf + "flushDiskType=SYNC_FLUSH\ncleanFileForciblyEnable=false\n"})
+			Elapse(time.Second)
+			b.SetOrderScope(scope)
+			b.SendKeyed("a:a1", "a:a2")
+			ackBeyondTheOffset(b)
+			fs.full.Store(true)
+			Elapse(2 * time.Minute)
+			require.False(t, b.Store().CanLead())
+			q := b.Self.Queue("T", 0)
+			require.NotEmpty(t, b.Lock("g", "puller", q))
+			b.Unlock("g", "puller", q)
+			Elapse(2 * time.Second)
+			expectOrdered(b, 32, "b1", "c1", "c2")
 		})
 	}
 }
