@@ -39,6 +39,8 @@ type Options struct {
 	Record func(at codec.PhyOffset) (codec.Record, bool)
 	// HasExpired is that of consume.Service.
 	HasExpired func(at codec.PhyOffset) bool
+	// LogStart is the store's MinPhyOffset.
+	LogStart func() codec.PhyOffset
 	// DeletedBefore is that of the store.
 	DeletedBefore func(topic string) codec.PhyOffset
 	// ActsAsMaster reports that this slave serves POP in place of its master.
@@ -152,6 +154,8 @@ func (l *Layer) Authorize(c *access.Caller, code int, args any, mayWait bool) er
 			return nil
 		} else if !ok && l.HasExpired(a.Offset) { // a client would repeat a denied request for ever
 			return resperr.Expired(a.Offset)
+		} else if !ok && a.Offset < l.o.LogStart() { // the store's own error may name any topic
+			return resperr.Unreadable(a.Offset, "an archive or another broker may have the message; try again")
 		}
 		return c.DenyRecord(a.Offset, "message")
 	case *codec.EndTransactionHeader:

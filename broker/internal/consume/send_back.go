@@ -2,7 +2,6 @@ package consume
 
 import (
 	"errors"
-	"fmt"
 	"iter"
 	"math"
 	"math/rand/v2"
@@ -88,8 +87,7 @@ func (svc *Service) findFailed(h *codec.ConsumerSendMsgBackRequestHeader) (iter.
 	case errors.Is(err, store.ErrNotFound) && leftLog:
 		return nil, resperr.Expired(h.Offset)
 	}
-	return nil, &refusal.Error{Code: codec.RespSystemError, Cause: protocol.Unreadable,
-		Remark: fmt.Sprintf(protocol.SendBackRemark+" (%v)", h.Offset, err)}
+	return nil, resperr.Unreadable(h.Offset, err.Error())
 }
 
 // HasExpired reports whether a send-back of a log offset would be refused as expired. It may wait for the disk.

@@ -116,3 +116,43 @@ func TestTierOutageCallsNoMessageExpired(t *testing.T) {
 		require.Equal(f, []string{"m0"}, Texts(f.a.All(codec.DLQTopic("g"), 0)))
 	})
 }
+
+func TestTierOutageDeniesNoSendBack(t *testing.T) {
+	twoBrokers(t, archiving, func(f *fleet) {
+		f.a.AddUser("reader", "Topic:T Sub", "Group:g Sub")
+		f.a.AddUser("stranger", "Topic:U Sub", "Group:g Sub")
+		f.archiveAddedQueue()()
+		at := Records(f, f.a.Do(PullRequest("g", "T", 1, 0, 0)).Body)[0].PhyOffset
+		f.a.HangUpAndStop()
+		b, heal := startWithoutTier(f, f.a.Setup)
+		for _, user := range []string{"reader", "stranger"} {
+			refusal := b.As(user).SendBack("g", at, -1, nil)
+			require.Equal(f, protocol.Unreadable, protocol.CauseOf(refusal), refusal.Remark)
+			require.NotContains(f, refusal.Remark, "the tier is down", "such errors name the files of any topic")
+		}
+		require.NotContains(f, string(b.Call(codec.ReqGetAuditLog, nil, nil).Body), "CONSUMER_SEND_MSG_BACK")
+		heal()
+		Forbidden(f, b.As("stranger").SendBack("g", at, -1, nil))
+		Permitted(f, b.As("reader").SendBack("g", at, -1, nil))
+	})
+}
+
+// Segments without a queue cast doubt on every log offset, which must not last in a healthy broker.
+func TestMessagesExpireBesideADeletedTopic(t *testing.T) {
+	twoBrokers(t, archiving, func(f *fleet) {
+		f.a.CreateTopic("U", 2, 6)
+		f.a.SendN("U", 1, 3)
+		f.archiveAddedQueue()()
+		for i, step := range []func(){
+			func() { f.a.Manage.CleanExpiredQueues() },
+			func() { f.a.MustCall(codec.ReqDeleteTopicInBroker, &codec.TopicRequestHeader{Topic: "U"}, nil) },
+			func() { f.a.CreateTopic("U", 1, 6) },
+			func() { f.a = f.a.Restart() },
+		} {
+			step()
+			Elapse(time.Second)
+			answer := f.a.SendBack("g", 1, -1, nil)
+			require.Equal(f, protocol.Expired, protocol.CauseOf(answer), "step %d: %s", i, answer.Remark)
+		}
+	})
+}

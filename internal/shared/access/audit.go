@@ -88,10 +88,10 @@ func (a *Audit) Change(user string, remote netip.AddrPort, request, target, resu
 		"target", fmt.Sprintf("%.4096s", target), "result", result)
 }
 
-// Denial records a refused request, unless the check has only found that its message has expired. The user may be an
-// unverified claim.
+// Denial records a refused request, unless the check has only found that its message has expired or cannot be
+// read. The user may be an unverified claim.
 func (a *Audit) Denial(user string, remote netip.AddrPort, request string, why error) {
-	if resperr.CauseOf(why) == protocol.Expired {
+	if cause := resperr.CauseOf(why); cause == protocol.Expired || cause == protocol.Unreadable {
 		return
 	}
 	a.total.Add(1)

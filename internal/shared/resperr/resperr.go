@@ -40,6 +40,12 @@ func Expired(at codec.PhyOffset) error {
 	return &Error{Code: codec.RespSystemError, Cause: protocol.Expired, Remark: fmt.Sprintf(protocol.SendBackRemark, at)}
 }
 
+// Unreadable returns the refusal of a send-back whose message may still exist.
+func Unreadable(at codec.PhyOffset, why string) error {
+	return &Error{Code: codec.RespSystemError, Cause: protocol.Unreadable,
+		Remark: fmt.Sprintf(protocol.SendBackRemark+" (%s)", at, why)}
+}
+
 // CauseOf returns the Cause of an *Error, and "" for any other error.
 func CauseOf(err error) protocol.Cause {
 	if e, ok := errors.AsType[*Error](err); ok {
