@@ -32,13 +32,14 @@ func TestMessageOfAnAbsentBrokerIsNotCalledExpired(t *testing.T) {
 	s := newSystem(t, enforcing+shortLog)
 	s.addAlice()
 	s.addBroker("b", enforcing)
+	s.addTopic("a", codec.RetryTopic("G"), "MIXED")
 	s.stopBroker("b")
 	at := s.expireAt(s.addr("a")) // b may have a message at the same offset
 	addr := s.addProxy(enforcing).RemotingAddr()
 	for _, user := range []client.Credentials{root, alice} {
 		c := s.dial(addr, client.Options{Credentials: user})
 		resp, err := c.Call(t.Context(), addr, protocol.NewRequest(codec.ReqConsumerSendMsgBack,
-			&codec.ConsumerSendMsgBackRequestHeader{Offset: at, Group: "G", OriginMsgID: "ID"}))
+			&codec.ConsumerSendMsgBackRequestHeader{Offset: at, Group: "G", OriginMsgID: "ID", OriginTopic: "T"}))
 		require.NoError(t, err)
 		assert.NotEqual(t, codec.RespSuccess, resp.Code)
 		assert.NotEqual(t, protocol.Expired, protocol.CauseOf(resp), user.AccessKey)
@@ -127,20 +128,67 @@ func TestCommitDoesNotFollowATopicToAnotherBroker(t *testing.T) {
 	assert.Zero(t, s.offsetAt("b", "M"))
 }
 
+// addAndRetire leaves the name servers with the memory of a broker b that had the topic T and the retries of G.
+func (s *system) addAndRetire() {
+	s.brokers["b"] = s.startBroker("b", enforcing)
+	s.addTopic("b", "T", "MIXED")
+	s.addTopic("a", codec.RetryTopic("G"), "MIXED")
+	s.addTopic("b", codec.RetryTopic("G"), "MIXED")
+	admin := ops.NewClient(client.NewDialer(waitLimit), waitLimit)
+	defer admin.Close()
+	session := ops.NewSession(ops.Target{Client: admin, NameServers: []string{s.namesrv}, User: root})
+	plan, err := session.RetireBroker(s.Context(),
+		&ops.RetireArgs{BrokerArgs: ops.BrokerArgs{Name: "b"}, Grace: "0s", Wait: "1m", Force: true})
+	require.NoError(s, err)
+	require.NoError(s, plan.Run(s.Context(), nil))
+	s.stopBroker("b")
+}
+
+func TestSendBackIsServedAfterARetirement(t *testing.T) {
+	t.Parallel()
+	s := newSystem(t, enforcing+shortLog)
+	s.addAlice()
+	s.addAndRetire()
+	expired := s.expireAt(s.addr("a"))
+	for _, settings := range []string{enforcing, ""} {
+		c := s.dial(s.addProxy(settings).RemotingAddr(), client.Options{Credentials: alice})
+		resp := c.sendBack(s, expired)
+		assert.Equal(t, protocol.Expired, protocol.CauseOf(resp), "%s: %v", settings, resp)
+		sent, err := c.send("", "T", "")
+		require.NoError(t, err)
+		_, kept, err := codec.ParseOffsetMsgID(sent.MsgIDs[0])
+		require.NoError(t, err)
+		assert.Equal(t, codec.RespSuccess, c.sendBack(s, kept).Code, settings)
+	}
+}
+
+// The message's topic is only on a, but a retry of it may be on b.
+func TestRetryAtAnAbsentBrokerIsNotCalledExpired(t *testing.T) {
+	t.Parallel()
+	s := newSystem(t, shortLog)
+	s.addTopic("a", "Secret", "MIXED")
+	s.brokers["b"] = s.startBroker("b", "")
+	s.addTopic("a", codec.RetryTopic("G"), "MIXED")
+	s.addTopic("b", codec.RetryTopic("G"), "MIXED")
+	s.stopBroker("b")
+	at := s.expireAt(s.addr("a"))
+	resp := s.dial(s.addProxy("").RemotingAddr(), client.Options{}).sendBack(s, at)
+	assert.NotEqual(t, codec.RespSuccess, resp.Code)
+	assert.NotEqual(t, protocol.Expired, protocol.CauseOf(resp))
+}
+
+func (p *peer) sendBack(s *system, at codec.PhyOffset) *codec.Command {
+	resp, err := p.Call(s.Context(), p.addr, protocol.NewRequest(codec.ReqConsumerSendMsgBack,
+		&codec.ConsumerSendMsgBackRequestHeader{Offset: at, Group: "G", OriginTopic: "T"}))
+	require.NoError(s, err)
+	return resp
+}
+
 // A proxy without an account may read no record, so it cannot look for the broker of a half message.
 func TestTransactionEndsAfterARetirement(t *testing.T) {
 	t.Parallel()
 	s := newSystem(t, enforcing)
-	s.brokers["b"] = s.startBroker("b", enforcing)
-	s.addTopic("b", "T", "MIXED")
-	admin := ops.NewClient(client.NewDialer(waitLimit), waitLimit)
-	defer admin.Close()
-	session := ops.NewSession(ops.Target{Client: admin, NameServers: []string{s.namesrv}, User: root})
-	plan, err := session.RetireBroker(t.Context(),
-		&ops.RetireArgs{BrokerArgs: ops.BrokerArgs{Name: "b"}, Grace: "0s", Wait: "1m", Force: true})
-	require.NoError(t, err)
-	require.NoError(t, plan.Run(t.Context(), nil))
-	s.stopBroker("b")
+	s.addAndRetire()
 	for _, settings := range []string{enforcing, ""} {
 		c := s.dial(s.addProxy(settings).RemotingAddr(), client.Options{Credentials: root})
 		half, err := c.send("", "T", halfProperties)

@@ -52,6 +52,8 @@ func (s *session) forward(r *request) {
 func (s *session) infer(r *request, topic string) (string, error) {
 	if broker := s.cluster.SoleBroker(); broker != "" {
 		return broker, nil
+	} else if h, ok := r.args.(*codec.ConsumerSendMsgBackRequestHeader); ok {
+		return s.sourceOf(h), nil
 	}
 	topic = strings.Clone(topic)
 	anyBroker := s.suitsAnyBroker(r, topic)
@@ -67,6 +69,18 @@ func (s *session) infer(r *request, topic string) (string, error) {
 		return brokers[0], nil
 	}
 	return "", nil
+}
+
+// sourceOf returns the only broker from which a failed message can have come, at first or as a retry, or "".
+func (s *session) sourceOf(h *codec.ConsumerSendMsgBackRequestHeader) string {
+	if h.OriginTopic == "" {
+		return ""
+	}
+	broker, _ := s.cluster.OnlyHolder(s.ctx, strings.Clone(h.OriginTopic)) // after an error, the search decides
+	if retries, _ := s.cluster.OnlyHolder(s.ctx, codec.RetryTopic(h.Group)); retries != broker {
+		return ""
+	}
+	return broker
 }
 
 // suitsAnyBroker reports whether a request does no harm at another broker than the one that the client means.
