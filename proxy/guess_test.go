@@ -61,6 +61,7 @@ func TestRequestsForAnAbsentBrokerReachNoOther(t *testing.T) {
 	s.addTopic("a", "OnlyA", "MIXED")
 	s.addTopic("a", "F", "FIFO")
 	s.addTopic("b", "F", "FIFO")
+	s.addTopic("b", "OnlyB", "FIFO")
 	before := s.addProxy("")
 	_, err := before.Cluster().Addr(t.Context(), "b")
 	require.NoError(t, err)
@@ -76,6 +77,8 @@ func TestRequestsForAnAbsentBrokerReachNoOther(t *testing.T) {
 		assert.ErrorContains(t, err, "bname", when)
 		_, err = c.send("", "F", codec.PropShardingKey+"\x01k\x02")
 		assert.ErrorContains(t, err, "bname", "%s: the route has the queues of b", when)
+		_, err = c.send("", "OnlyB", codec.PropShardingKey+"\x01k\x02")
+		assert.ErrorContains(t, err, "wipeWritePerm -b b", "%s: a would create the topic", when)
 		assert.NoError(t, c.commit("OnlyA", 0), when)
 		assert.ErrorContains(t, c.commit("Unrouted", 0), "TOPIC_NOT_EXIST", when)
 
@@ -94,6 +97,8 @@ func TestRequestsForAnAbsentBrokerReachNoOther(t *testing.T) {
 	c := s.dial(s.addProxy("enableTopicMessageTypeCheck=false").RemotingAddr(), client.Options{})
 	_, err = c.send("", "T", "")
 	require.NoError(t, err)
+	_, err = c.send("", "New", "")
+	assert.NoError(t, err, "no broker has had this topic")
 	_, err = c.send("", "F", codec.PropShardingKey+"\x01k\x02")
 	assert.ErrorContains(t, err, "bname", "the proxy has not looked the topic's type up yet")
 }
@@ -128,12 +133,13 @@ func TestCommitDoesNotFollowATopicToAnotherBroker(t *testing.T) {
 	assert.Zero(t, s.offsetAt("b", "M"))
 }
 
-// addAndRetire leaves the name servers with the memory of a broker b that had the topic T and the retries of G.
-func (s *system) addAndRetire() {
+// addAndRetire leaves the name servers with the memory of a broker b that shared some topics with a.
+func (s *system) addAndRetire(topics ...string) {
 	s.brokers["b"] = s.startBroker("b", enforcing)
-	s.addTopic("b", "T", "MIXED")
-	s.addTopic("a", codec.RetryTopic("G"), "MIXED")
-	s.addTopic("b", codec.RetryTopic("G"), "MIXED")
+	for _, topic := range topics {
+		s.addTopic("a", topic, "MIXED")
+		s.addTopic("b", topic, "MIXED")
+	}
 	admin := ops.NewClient(client.NewDialer(waitLimit), waitLimit)
 	defer admin.Close()
 	session := ops.NewSession(ops.Target{Client: admin, NameServers: []string{s.namesrv}, User: root})
@@ -146,35 +152,40 @@ func (s *system) addAndRetire() {
 
 func TestSendBackIsServedAfterARetirement(t *testing.T) {
 	t.Parallel()
-	s := newSystem(t, enforcing+shortLog)
-	s.addAlice()
-	s.addAndRetire()
-	expired := s.expireAt(s.addr("a"))
-	for _, settings := range []string{enforcing, ""} {
-		c := s.dial(s.addProxy(settings).RemotingAddr(), client.Options{Credentials: alice})
-		resp := c.sendBack(s, expired)
-		assert.Equal(t, protocol.Expired, protocol.CauseOf(resp), "%s: %v", settings, resp)
-		sent, err := c.send("", "T", "")
-		require.NoError(t, err)
-		_, kept, err := codec.ParseOffsetMsgID(sent.MsgIDs[0])
-		require.NoError(t, err)
-		assert.Equal(t, codec.RespSuccess, c.sendBack(s, kept).Code, settings)
+	for _, topics := range [][]string{{"T", codec.RetryTopic("G")}, {"T"}} {
+		for _, settings := range []string{enforcing, ""} {
+			s := newSystem(t, enforcing+shortLog)
+			s.addAlice()
+			s.addAndRetire(topics...)
+			expired := s.expireAt(s.addr("a"))
+			c := s.dial(s.addProxy(settings).RemotingAddr(), client.Options{Credentials: alice})
+			resp := c.sendBack(s, expired)
+			assert.Equal(t, protocol.Expired, protocol.CauseOf(resp), "%v, %s: %v", topics, settings, resp)
+			sent, err := c.send("", "T", "")
+			require.NoError(t, err)
+			_, kept, err := codec.ParseOffsetMsgID(sent.MsgIDs[0])
+			require.NoError(t, err)
+			assert.Equal(t, codec.RespSuccess, c.sendBack(s, kept).Code, "%v, %s", topics, settings)
+		}
 	}
 }
 
 // The message's topic is only on a, but a retry of it may be on b.
 func TestRetryAtAnAbsentBrokerIsNotCalledExpired(t *testing.T) {
 	t.Parallel()
-	s := newSystem(t, shortLog)
-	s.addTopic("a", "Secret", "MIXED")
-	s.brokers["b"] = s.startBroker("b", "")
-	s.addTopic("a", codec.RetryTopic("G"), "MIXED")
-	s.addTopic("b", codec.RetryTopic("G"), "MIXED")
-	s.stopBroker("b")
-	at := s.expireAt(s.addr("a"))
-	resp := s.dial(s.addProxy("").RemotingAddr(), client.Options{}).sendBack(s, at)
-	assert.NotEqual(t, codec.RespSuccess, resp.Code)
-	assert.NotEqual(t, protocol.Expired, protocol.CauseOf(resp))
+	for _, holders := range [][]string{{"a", "b"}, {"b"}} {
+		s := newSystem(t, shortLog)
+		s.addTopic("a", "Secret", "MIXED")
+		s.brokers["b"] = s.startBroker("b", "")
+		for _, name := range holders {
+			s.addTopic(name, codec.RetryTopic("G"), "MIXED")
+		}
+		s.stopBroker("b")
+		at := s.expireAt(s.addr("a"))
+		resp := s.dial(s.addProxy("").RemotingAddr(), client.Options{}).sendBack(s, at)
+		assert.NotEqual(t, codec.RespSuccess, resp.Code, holders)
+		assert.NotEqual(t, protocol.Expired, protocol.CauseOf(resp), holders)
+	}
 }
 
 func (p *peer) sendBack(s *system, at codec.PhyOffset) *codec.Command {
@@ -188,7 +199,7 @@ func (p *peer) sendBack(s *system, at codec.PhyOffset) *codec.Command {
 func TestTransactionEndsAfterARetirement(t *testing.T) {
 	t.Parallel()
 	s := newSystem(t, enforcing)
-	s.addAndRetire()
+	s.addAndRetire("T")
 	for _, settings := range []string{enforcing, ""} {
 		c := s.dial(s.addProxy(settings).RemotingAddr(), client.Options{Credentials: root})
 		half, err := c.send("", "T", halfProperties)

@@ -12,6 +12,7 @@ import (
 	"skylark/internal/shared/access"
 	"skylark/internal/shared/backend"
 	"skylark/internal/shared/resperr"
+	"skylark/proxy/internal/upstream"
 )
 
 var errNoBrokerName = resperr.New(codec.RespVersionNotSupported,
@@ -42,7 +43,13 @@ func (s *session) forward(r *request) {
 	case *codec.EndTransactionRequestHeader:
 		s.searches.add(func() { s.forwardToHolder(r, h.CommitLogOffset, h.MsgID) })
 	case *codec.ConsumerSendMsgBackRequestHeader:
-		s.searches.add(func() { s.forwardToHolder(r, h.Offset, h.OriginMsgID) })
+		s.searches.add(func() {
+			if broker := s.sourceOf(h); broker != "" {
+				s.relay(r, broker, r.finish)
+			} else {
+				s.forwardToHolder(r, h.Offset, h.OriginMsgID)
+			}
+		})
 	default:
 		r.finish(nil, errNoBrokerName)
 	}
@@ -52,8 +59,6 @@ func (s *session) forward(r *request) {
 func (s *session) infer(r *request, topic string) (string, error) {
 	if broker := s.cluster.SoleBroker(); broker != "" {
 		return broker, nil
-	} else if h, ok := r.args.(*codec.ConsumerSendMsgBackRequestHeader); ok {
-		return s.sourceOf(h), nil
 	}
 	topic = strings.Clone(topic)
 	anyBroker := s.suitsAnyBroker(r, topic)
@@ -77,7 +82,11 @@ func (s *session) sourceOf(h *codec.ConsumerSendMsgBackRequestHeader) string {
 		return ""
 	}
 	broker, _ := s.cluster.OnlyHolder(s.ctx, strings.Clone(h.OriginTopic)) // after an error, the search decides
-	if retries, _ := s.cluster.OnlyHolder(s.ctx, codec.RetryTopic(h.Group)); retries != broker {
+	if broker == "" {
+		return ""
+	}
+	retries, err := s.cluster.OnlyHolder(s.ctx, codec.RetryTopic(h.Group))
+	if retries != broker && upstream.Code(err) != codec.RespTopicNotExist {
 		return ""
 	}
 	return broker
@@ -86,11 +95,15 @@ func (s *session) sourceOf(h *codec.ConsumerSendMsgBackRequestHeader) string {
 // suitsAnyBroker reports whether a request does no harm at another broker than the one that the client means.
 func (s *session) suitsAnyBroker(r *request, topic string) bool {
 	if protocol.Is(r.cmd.Code, protocol.Send) {
-		kind, _ := s.cluster.MessageType(s.ctx, topic)
-		return kind != "FIFO"
+		kind, err := s.cluster.MessageType(s.ctx, topic)
+		if upstream.Code(err) == codec.RespTopicNotExist { // a broker may create it, unless one that is down has it
+			_, err = s.cluster.OnlyHolder(s.ctx, topic)
+			return upstream.Code(err) == codec.RespTopicNotExist
+		}
+		return err == nil && kind != "FIFO"
 	}
 	if r.cmd.Code == codec.ReqEndTransaction {
-		// A search without rights would end no transaction at all. The broker compares the producer group and two offsets.
+		// A search without rights would end no transaction at all. The broker compares the transaction's id.
 		return s.keepsSignature(r)
 	}
 	return r.isReply() || r.cmd.Code == codec.ReqQueryMessage

@@ -118,10 +118,21 @@ func (c *Cluster) SoleBroker() string {
 	return ""
 }
 
-// OnlyHolder returns the broker of a topic, or "" if its route has several. It returns an error if there is no route, or
-// if clients may still mean a broker that has left it.
+// OnlyHolder returns the broker of a topic, or "" if its route has several. It returns an error if clients may still
+// mean a broker that has left the route, and TOPIC_NOT_EXIST if no broker is known to have the topic.
 func (c *Cluster) OnlyHolder(ctx context.Context, topic string) (string, error) {
 	r, err := c.routes.getTimely(ctx, topic)
+	if Code(err) == codec.RespTopicNotExist {
+		all, err := c.loadShares(topic)
+		if err != nil {
+			return "", err
+		}
+		for _, name := range slices.Sorted(maps.Keys(all)) {
+			if all[name].Queues > 0 && !all[name].Current {
+				return "", mayBeMeantFor(name)
+			}
+		}
+	}
 	if len(r.names) != 1 {
 		return "", Refusal(err)
 	}
@@ -131,10 +142,14 @@ func (c *Cluster) OnlyHolder(ctx context.Context, topic string) (string, error) 
 	for _, name := range slices.Sorted(maps.Keys(holders)) {
 		if missed := holders[name]; c.ownName(name) != c.ownName(r.names[0]) &&
 			(missed.IsZero() || time.Since(missed) < routeGrace) {
-			// Not VERSION_NOT_SUPPORTED: Java's client before 5.0 takes that for a group without an offset.
-			return "", resperr.Newf(codec.RespServiceNotAvailable, "the request has no field bname, and may be meant for "+
-				"broker %s; if that is gone for good, run `mqadmin wipeWritePerm -b %[1]s`", name)
+			return "", mayBeMeantFor(name)
 		}
 	}
 	return r.names[0], nil
+}
+
+// mayBeMeantFor is not VERSION_NOT_SUPPORTED, which Java's client before 5.0 takes for a group without an offset.
+func mayBeMeantFor(broker string) error {
+	return resperr.Newf(codec.RespServiceNotAvailable, "the request has no field bname, and may be meant for "+
+		"broker %s; if that is gone for good, run `mqadmin wipeWritePerm -b %[1]s`", broker)
 }
