@@ -70,7 +70,8 @@ func TestResetReachesALatecomerThatDoesNotPullForAWhile(t *testing.T) {
 		for _, b := range a.members {
 			b.master = master
 			b.beat()
-			a.locked(func() { b.queues[0].resetTo, b.queues[0].resetAt = 2, began })
+			owed := owedReset{to: 2, at: began}
+			a.locked(func() { b.queues[0].reset, b.queues[0].due = owed, owed })
 		}
 		elapse(70 * time.Second)
 		return master
@@ -92,7 +93,8 @@ func TestResetReachesALatecomerThatKnewTheNewMasterAsASlave(t *testing.T) {
 		for _, b := range a.members {
 			b.master = master
 			b.beat()
-			a.locked(func() { b.queues[0].resetTo, b.queues[0].resetAt = 2, began })
+			owed := owedReset{to: 2, at: began}
+			a.locked(func() { b.queues[0].reset, b.queues[0].due = owed, owed })
 		}
 		elapse(70 * time.Second)
 		return master

@@ -78,7 +78,11 @@ func (a *audience) step() {
 
 // rewind reports how many members are owed the messages again: those that were registered throughout a confirmed reset.
 func (a *audience) rewind(to slot) (owed int) {
+	elected, waits := a.operator.lookUp().master, resetWaits
 	master, began, conns := a.operator.route(), time.Now(), map[*broadcaster]*client.Conn{}
+	if elected != nil && elected != master { // the reset is forwarded to a master that may not know the members
+		waits = resetWaitsForStrangers
+	}
 	a.locked(func() {
 		for _, b := range a.members {
 			if b.knownAt(master) {
@@ -87,14 +91,10 @@ func (a *audience) rewind(to slot) (owed int) {
 		}
 	})
 	if succeeded(a.operator.call(reset(broadcastGroup, to), fmt.Sprint("reset to ", to))) {
-		waits := resetWaits
-		if now := a.operator.lookUp().master; now != nil && now != master { // it may have been forwarded
-			waits = resetWaitsForStrangers
-		}
 		a.locked(func() {
 			for b, conn := range conns {
 				if q := &b.queues[to.queueID]; conn.Err() == nil {
-					q.resetTo, q.resetAt, q.resetEnds, owed = to.offset, began, began.Add(waits), owed+1
+					q.reset, owed = owedReset{to.offset, began, began.Add(waits)}, owed+1
 				}
 			}
 		})
@@ -126,9 +126,9 @@ func (a *audience) audit(master *machine) {
 			}
 			if q := &b.queues[at.queueID]; b.got[at].IsZero() && a.messages[text].sentAt.After(b.started) {
 				a.fatalf("broadcast lost: %s has not got %s at %v", b.name, text, at)
-			} else if at.offset >= q.resetTo && b.got[at].Before(q.resetAt) {
+			} else if at.offset >= q.reset.to && b.got[at].Before(q.reset.at) {
 				a.fatalf("broadcast reset lost: %s has not got %v since the reset at %.4f s", b.name, at,
-					q.resetAt.Sub(a.began).Seconds())
+					q.reset.at.Sub(a.began).Seconds())
 			}
 		}
 	}
@@ -159,9 +159,13 @@ type broadcastQueue struct {
 	hasOffset     bool
 	next, reached codec.QueueOffset      // reached follows the last message
 	held          *body.ProcessQueueInfo // nil until it is taken, and once it is dropped
-	resetTo       codec.QueueOffset
-	resetAt       time.Time
-	resetEnds     time.Time // zero once a later pull has been answered
+	// reset is the last one that the member is owed, and due the last one after which it has pulled in time.
+	reset, due owedReset
+}
+
+type owedReset struct {
+	to       codec.QueueOffset
+	at, ends time.Time
 }
 
 func (b *broadcaster) step() {
@@ -268,8 +272,8 @@ func (b *broadcaster) rebalance() {
 func (b *broadcaster) pull(id int32, waitMillis int64) *codec.Command {
 	q, req := &b.queues[id], codec.NewRequest(codec.ReqPullMessage)
 	b.locked(func() {
-		if q.held.LastPullTimestamp = time.Now().UnixMilli(); !q.resetEnds.IsZero() && time.Now().After(q.resetEnds) {
-			q.resetAt = time.Time{}
+		if q.held.LastPullTimestamp = time.Now().UnixMilli(); time.Now().After(q.reset.ends) {
+			q.reset = q.due
 		}
 	})
 	h := codec.PullMessageHeader{ConsumerGroup: []byte(broadcastGroup), Topic: []byte(topic), QueueID: id,
@@ -322,7 +326,7 @@ func (b *broadcaster) follow(q *broadcastQueue, answer *codec.Command) {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	pulledAt := q.held.LastPullTimestamp
+	inTime := q.held.LastPullTimestamp > q.reset.at.UnixMilli()
 	switch answer.Code {
 	case codec.RespSuccess, codec.RespPullNotFound, codec.RespPullRetryImmediately:
 	case codec.RespPullOffsetMoved:
@@ -330,8 +334,8 @@ func (b *broadcaster) follow(q *broadcastQueue, answer *codec.Command) {
 	default:
 		return
 	}
-	if pulledAt > q.resetAt.UnixMilli() {
-		q.resetEnds = time.Time{}
+	if inTime {
+		q.due = q.reset
 	}
 	var h codec.PullMessageResponseHeader
 	sure(0, codec.DecodeHeader(answer, &h))

@@ -177,6 +177,10 @@ func (d *deploy) finish(master *machine) {
 	} else if first := slices.Min(d.next[:]); first < d.end && !d.late {
 		d.failf("skipped in a deploy: a key ends on an earlier message than %d", first)
 	}
+	if !within(lock.MaxLiveTime+waitLimit, func() bool { d.lock(); return time.Now().Before(d.until) }) {
+		d.fatalf("no progress: the puller gets no lock after the pops")
+	}
+	d.unlock()
 	d.next, d.late = d.reached, false
 	d.refill(master)
 }

@@ -37,7 +37,7 @@
 //   - With order.scope=key, a key has one holder and keeps its order. A pop like that of a gRPC push consumer gets one key.
 //     In either scope, a pop that asks for one message of each key gets no second one.
 //   - An orderly pull consumer and ordered pops of one group never have a queue at once. After a replay, each key goes on
-//     to its last message.
+//     to its last message, unless a commit or an ack may have arrived late.
 //   - Each member of a broadcasting group, which acts as Java's push consumer does, gets every message since its start.
 //     If the master knew it during a reset, it gets those from the new offset again, even if answers are lost.
 //   - Pulling, popping and broadcasting consumers that are stopped while their topic gets more queues miss nothing.
