@@ -411,8 +411,8 @@ type MessageStoreConfig struct {
 	LogicalDiskSpaceCleanForciblyThreshold float64 `prop:"logicalDiskSpaceCleanForciblyThreshold" is:"..1 live"`
 	// MaxSlaveResendLength: bytes a slave may have more than the master's confirmed offset.
 	MaxSlaveResendLength int64 `prop:"maxSlaveResendLength" def:"268435456" is:"1.. live"`
-	// SyncFromLastFile: If true, an empty slave starts copying at the master's last commit log file. With fixed roles
-	// and without enableSlaveActingMaster, leaving the key out normally acts as true, so write false to copy the whole log.
+	// SyncFromLastFile: If true, an empty slave starts copying at the master's last commit log file. It then lacks
+	// the older messages if it becomes master.
 	SyncFromLastFile bool `prop:"syncFromLastFile" is:"live"`
 	// AsyncLearner: If true, this replica copies the log but never joins the in-sync replicas (the SyncStateSet).
 	AsyncLearner bool `prop:"asyncLearner" is:"live"`

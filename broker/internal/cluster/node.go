@@ -153,8 +153,7 @@ type Node struct {
 	contact      contact
 	warnedOfLoss atomic.Bool
 
-	copyChosen bool // the settings name syncFromLastFile
-	backfill   *backfill.Service
+	backfill *backfill.Service
 
 	o Options
 
@@ -192,7 +191,7 @@ type Node struct {
 
 // New returns a Node in its initial role. The store must be open and not yet started.
 func New(o Options) (*Node, error) {
-	node := &Node{copyChosen: o.Config.Given("syncFromLastFile"), o: o}
+	node := &Node{o: o}
 	node.initBackfill()
 	node.polling = polling.New(polling.Options{Clock: o.Clock, Log: o.Log, Self: o.Self, Store: o.Store,
 		Registrar: o.Registrar, Access: o.Access, Server: o.Net.Server, Master: node.master, MasterRange: node.masterRange,

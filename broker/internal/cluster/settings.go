@@ -31,11 +31,7 @@ func (node *Node) haLive() *ha.Live {
 		SlaveTimeout: tasks.Millis(c.SlaveTimeout), InSyncReplicas: c.InSyncReplicas, MinInSyncReplicas: c.MinInSyncReplicas,
 		AutoInSync: c.EnableAutoInSyncReplicas, Refuse: bc.EnableSlaveActingMaster, AliveReplicas: int(alive),
 		AllAckInSyncStateSet: c.AllAckInSyncStateSet, MaxTimeSlaveNotCatchup: tasks.Millis(c.HaMaxTimeSlaveNotCatchup),
-		SyncFromLastFile: c.SyncFromLastFile, AsyncLearner: c.AsyncLearner}}
-	// A slave that may act as master may have to serve the whole log. One that took its master's file size may have set
-	// its own aside.
-	resized := node.o.FollowsLogSize && c.MappedFileSizeCommitLog != 1<<30
-	l.WholeLog = !c.SyncFromLastFile && (bc.EnableSlaveActingMaster || node.copyChosen || resized)
+		SyncFromLastFile: c.SyncFromLastFile, WholeLog: !c.SyncFromLastFile, AsyncLearner: c.AsyncLearner}}
 	if c.HaFlowControlEnable {
 		l.MaxBytesInSecond = c.MaxHaTransferByteInSecond
 	}

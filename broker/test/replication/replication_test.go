@@ -60,7 +60,24 @@ func TestSlaveRules(t *testing.T) {
 	require.EqualValues(t, 500, h.NextBeginOffset)
 }
 
-// A new slave begins at the master's last log file, and gets the consumers that lag.
+func TestNewSlaveHasEveryMessageWhenItIsPromoted(t *testing.T) {
+	const conf = "mappedFileSizeCommitLog=65536\n"
+	m := StartReplica(t, conf)
+	m.CreateTopic("T", 1, codec.PermRead|codec.PermWrite)
+	for range 20 {
+		m.MustSend("T", 0, "", strings.Repeat("x", 10_000))
+	}
+	s := StartSlaveOf(t, m, conf)
+	m.AwaitCopy(s)
+	s.WaitQueue("T", 0, 20)
+	s.Eventually(func() bool { return s.Topics.Get("T") != nil && s.Cluster.Ready() == nil })
+	s.Stop()
+	promoted := Start(t, Setup{Conf: conf, Dir: s.Setup.Dir})
+	promoted.WaitQueue("T", 0, 20)
+	require.Equal(t, 20, len(promoted.PullFromZero("T")))
+}
+
+// A slave that began at the master's last log file gets the consumers that lag.
 func TestLinkedSlaveMovesNoOffsetThatItLacks(t *testing.T) {
 	const conf = "mappedFileSizeCommitLog=65536\n"
 	m := StartReplica(t, conf)
@@ -70,7 +87,7 @@ func TestLinkedSlaveMovesNoOffsetThatItLacks(t *testing.T) {
 			m.MustSend("T", queue, "", strings.Repeat("x", 10_000))
 		}
 	}
-	s := StartSlaveOf(t, m, conf)
+	s := StartSlaveOf(t, m, conf+"syncFromLastFile=true\n")
 	m.AwaitCopy(s)
 	s.Eventually(func() bool { return s.Topics.Get("T") != nil && s.Cluster.Linked() })
 	require.Greater(t, s.Store().MinOffset("T", 0), codec.QueueOffset(1))

@@ -104,7 +104,7 @@ func TestLateSlaveGetsASnapshot(t *testing.T) {
 	for range 10 {
 		m.MustSend("t1", 0, "", string(make([]byte, 20_000)))
 	}
-	p.Slave = StartSlaveOf(t, m, conf)
+	p.Slave = StartSlaveOf(t, m, conf+"syncFromLastFile=true\n")
 	p.AwaitState()
 	require.NotZero(t, p.Slave.Store().MinPhyOffset())
 	require.True(t, p.Slave.Topics.Get("Batches").BatchCQ)

@@ -311,7 +311,7 @@ export default {
   'syncBrokerMetadataPeriod': '设置 Broker 每隔多久向 Controller 询问自己的角色',
   'syncControllerMetadataPeriod': '设置 Broker 每隔多久询问哪个 Controller 是 Leader',
   'syncFlushTimeout': '设置在 SYNC_FLUSH 下，发送等待磁盘的时间',
-  'syncFromLastFile': '设为 true 时，空的从节点从主节点的最后一个 CommitLog 文件开始复制。在角色固定且未开启 enableSlaveActingMaster 的副本组中，不写此项通常相当于 true，所以要复制整个日志，请明确写上 false',
+  'syncFromLastFile': '设为 true 时，空的从节点从主节点的最后一个 CommitLog 文件开始复制。这样的从节点成为主节点后，会缺少更早的消息',
   'syncMasterFlushOffsetWhenStartup': '设为 true 时，刚启动的从节点会记下主节点通告的已刷盘位置。Skylark 只在复制状态中显示这个位置',
   'tieredBackendServiceProvider': '指定 RocketMQ 写入分层存储文件时使用的类。Skylark 只能读取 PosixFileSegment 的文件',
   'tieredStorageLevel': '把它设为 DISABLE 会关闭分层存储。在其他任何级别下，本地日志中已经没有的消息都由分层存储提供',
