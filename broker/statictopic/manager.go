@@ -50,13 +50,15 @@ type Manager struct {
 	table   map[string]*body.TopicQueueMappingDetail
 	version body.DataVersion
 	changed tablelog.Signal
-	// arranged has the topics whose requests must be translated.
-	arranged atomic.Pointer[map[string]*Mapping]
+	// published is table for readers, and arranged has the topics whose requests must be translated.
+	published atomic.Pointer[map[string]*body.TopicQueueMappingDetail]
+	arranged  atomic.Pointer[map[string]*Mapping]
 }
 
 // New makes an empty manager.
 func New(o Options) *Manager {
 	m := &Manager{o: o, table: map[string]*body.TopicQueueMappingDetail{}}
+	m.published.Store(new(map[string]*body.TopicQueueMappingDetail))
 	m.arranged.Store(new(map[string]*Mapping))
 	return m
 }
@@ -95,6 +97,7 @@ func (m *Manager) publish(table map[string]*body.TopicQueueMappingDetail, versio
 		}
 	}
 	m.table, m.version = kept, version
+	m.published.Store(&kept)
 	m.arranged.Store(&arranged)
 	m.changed.Raise()
 }
@@ -198,11 +201,9 @@ func (m *Manager) Set(topicName string, d *body.TopicQueueMappingDetail) error {
 	return m.put(topicName, d)
 }
 
-// Get is the mapping of a topic, nil if it is not a static one.
+// Get is the mapping of a topic, nil if it is not a static one. It does not wait.
 func (m *Manager) Get(topicName string) *body.TopicQueueMappingDetail {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.table[topicName]
+	return (*m.published.Load())[topicName]
 }
 
 // Details are all mappings, for GET_ALL_TOPIC_CONFIG, with their version.

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"log/slog"
 	"path"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -29,7 +28,6 @@ import (
 	"skylark/broker/stats"
 	"skylark/broker/topic"
 	"skylark/codec"
-	"skylark/codec/body"
 	"skylark/config"
 	"skylark/internal/clock"
 	"skylark/internal/vfs"
@@ -122,8 +120,7 @@ func New(o Options) *Service {
 		TopicQueues: svc.readableQueues, RetryLimit: svc.retryLimit, MakeTopic: svc.createRetryTopic,
 		Stored: svc.countStored, Forward: svc.o.Delivery.Forward, DeletedBefore: svc.o.Store.DeletedBefore,
 		RetryFilter: svc.o.Retries.Extend, OldestWaiting: svc.oldestWaiting, Freed: o.Lite.Wake, Count: svc.countEvent,
-		OrdersByKey: svc.ordersByKey, Confirm: svc.confirmCopies,
-		Locked:  func(q pop.GroupQueue) bool { return o.Locks.Owner(q.Group, o.Self.Queue(q.Topic, q.QueueID)) != "" },
+		OrdersByKey: svc.ordersByKey, Confirm: svc.confirmCopies, Locked: svc.isLocked,
 		HadName: func(name string) bool { return o.Topics.Get(codec.SyncBrokerMemberTopic(name)) != nil },
 		Crashed: o.Crashed, ConfirmsState: func() bool { return o.Durable.Replicated() && o.HasReplicas() },
 		HasReplicas: o.HasReplicas, GrowTopic: o.Topics.GrowPopRetry, StoredQueues: o.Store.Queues, FlushLog: svc.FlushLog})
@@ -140,29 +137,6 @@ func (svc *Service) countEvent(e stats.Event, group, topic string) {
 
 // Engine returns the POP state.
 func (svc *Service) Engine() *pop.Service { return svc.engine }
-
-// popped converts a queue as a client names it, and reports whether the engine serves it. Without the timer, the engine
-// never starts.
-func (svc *Service) popped(group string, q body.MessageQueue) (pop.GroupQueue, bool) {
-	return pop.GroupQueue{Topic: q.Topic, Group: group, QueueID: q.QueueID},
-		q == svc.o.Self.Queue(q.Topic, q.QueueID) && svc.o.Delivery.Engines().Timer != nil
-}
-
-// Delivering is that of the engine.
-func (svc *Service) Delivering(group string, q body.MessageQueue) bool {
-	of, ok := svc.popped(group, q)
-	return ok && svc.engine.Delivering(of)
-}
-
-// Ordered returns the queues in which a group's orderly pops have left state, which a lock must end. It does not wait.
-func (svc *Service) Ordered(group string, queues []body.MessageQueue) (list []pop.GroupQueue) {
-	for _, q := range queues {
-		if of, ok := svc.popped(group, q); ok && svc.engine.HasOrder(of) {
-			list = append(list, pop.GroupQueue{Topic: strings.Clone(q.Topic), Group: strings.Clone(group), QueueID: q.QueueID})
-		}
-	}
-	return list
-}
 
 // Lite returns the service of lite topics.
 func (svc *Service) Lite() *lite.Service { return svc.o.Lite }

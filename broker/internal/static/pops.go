@@ -9,6 +9,7 @@ import (
 	"skylark/broker/statictopic"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/shared/insight"
 )
 
 // Pops name physical queues, so consumers take each segment from its own broker. They get a segment of a moved queue only
@@ -37,6 +38,32 @@ func (svc *Service) IsMapped(topic string) bool { return svc.o.Statics.Mappings(
 func (svc *Service) HasRetired(topic string) bool {
 	m := svc.o.Statics.Mappings()[topic]
 	return m != nil && len(m.Retired) > 0
+}
+
+// LogicalQueue returns the name under which pullers know a physical queue of a static topic. It does not wait.
+func (svc *Service) LogicalQueue(topic string, physical int32) (body.MessageQueue, bool) {
+	if d := svc.o.Statics.Get(topic); d != nil {
+		for id, items := range d.HostedQueues {
+			for i := range items {
+				if items[i].QueueID == physical && items[i].BrokerName == d.BrokerName {
+					return insight.LogicalQueue(topic, d.Scope, id), true
+				}
+			}
+		}
+	}
+	return body.MessageQueue{}, false
+}
+
+// PhysicalQueues is the reverse of LogicalQueue.
+func (svc *Service) PhysicalQueues(q body.MessageQueue) (ids []int32) {
+	if d := svc.o.Statics.Get(q.Topic); d != nil && q == insight.LogicalQueue(q.Topic, d.Scope, q.QueueID) {
+		for _, it := range d.HostedQueues[q.QueueID] {
+			if it.BrokerName == d.BrokerName {
+				ids = append(ids, it.QueueID)
+			}
+		}
+	}
+	return ids
 }
 
 // Withheld returns the physical queues of a topic that a group may not pop yet, in ascending order. It does not wait for

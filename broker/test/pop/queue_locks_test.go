@@ -11,9 +11,11 @@ import (
 
 	. "skylark/broker/internal/brokertest"
 	"skylark/broker/lock"
+	"skylark/broker/pop"
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/clock"
+	"skylark/internal/shared/insight"
 	"skylark/internal/vfs"
 )
 
@@ -248,6 +250,35 @@ func TestLockEndsAnOrderOnAFullDisk(t *testing.T) {
 			b.Unlock("g", "puller", q)
 			Elapse(2 * time.Second)
 			expectOrdered(b, 32, "b1", "c1", "c2")
+		})
+	}
+}
+
+// Pullers lock the logical queue of a static topic, and pops name its physical ones.
+func TestLockOfALogicalQueueExcludesOrderedPops(t *testing.T) {
+	for name, logical := range map[string]int32{"same ids": 0, "other ids": 1} {
+		t.Run(name, func(t *testing.T) {
+			withBothOrderlyKinds(t, func(t *testing.T, b *Instance) {
+				Permitted(t, b.Do(StaticRequest(t, "T", 1, 2, func(_ *codec.CreateTopicRequestHeader, d *body.TopicQueueMappingDetail) {
+					d.HostedQueues[0], d.HostedQueues[logical] = d.HostedQueues[logical], d.HostedQueues[0]
+				})))
+				q := insight.LogicalQueue("T", codec.MetadataScopeGlobal, logical)
+				other := insight.LogicalQueue("T", codec.MetadataScopeGlobal, 1-logical)
+				open := b.PopOrdered("attempt", 2)
+				require.Equal(t, []body.MessageQueue{other}, b.Lock("g", "puller", q, other))
+				b.MustAck(open[1])
+				b.Change(open[0], time.Second)
+				Elapse(2 * time.Second)
+
+				require.NotEmpty(t, b.Lock("g", "puller", q))
+				require.False(t, b.Receive.Engine().HasOrder(pop.GroupQueue{Topic: "T", Group: "g"}), "the lock has ended it")
+				expectOrdered(b, 32)
+				b = b.Restart()
+				expectOrdered(b, 32)
+				b.Unlock("g", "puller", q)
+				Elapse(2 * time.Second)
+				expectOrdered(b, 32, "a1", "a2")
+			})
 		})
 	}
 }
