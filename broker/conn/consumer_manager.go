@@ -48,7 +48,7 @@ type Registration struct {
 	Fingerprint int32
 }
 
-// Events of the manager, called outside its locks. All are set.
+// Events of the manager, called outside its locks. All but Twins are set.
 type Events struct {
 	// Changed tells that the members of a group changed, and who of them is connected.
 	Changed func(group string, members []reactor.Conn)
@@ -58,6 +58,9 @@ type Events struct {
 	Gone func(group string)
 	// Ghost has a connection ended and forgotten, see GhostBeats.
 	Ghost func(conn reactor.Conn)
+	// Twins finds out how many consumers are behind the connections of one client id, and must not wait. It calls done
+	// with an address for each, and with complete unless it may find more later. Without it, each connection is one.
+	Twins func(group string, list []*Client, done func(addrs []string, complete bool))
 }
 
 // ConsumerManager keeps the consumer groups that have members (Java ConsumerManager).
@@ -144,7 +147,10 @@ func (m *ConsumerManager) Register(r Registration, notify bool) (resend bool, er
 	}
 	c.mu.Unlock()
 	m.mu.Unlock()
-	m.say(r.Group, cl, conflict, over, twice)
+	m.say(r.Group, conflict, over)
+	if twice {
+		m.checkTwins(c, cl)
+	}
 	m.requested.noteHeartbeat(r.Group, own)
 	if tell {
 		m.on.Changed(r.Group, conns)
@@ -157,7 +163,7 @@ func (m *ConsumerManager) Register(r Registration, notify bool) (resend bool, er
 }
 
 // say logs what a heartbeat has brought to light.
-func (m *ConsumerManager) say(group string, cl *Client, conflict string, over, twice bool) {
+func (m *ConsumerManager) say(group, conflict string, over bool) {
 	if conflict != "" {
 		m.seen.conflicts.Add(1)
 		m.log.Warn("members of a group subscribe differently, they take each other's messages", "group", group,
@@ -165,11 +171,6 @@ func (m *ConsumerManager) say(group string, cl *Client, conflict string, over, t
 	}
 	if over {
 		m.log.Info("members of a group subscribe the same again", "group", group)
-	}
-	if twice {
-		m.seen.twice.Add(1)
-		m.log.Warn("two connections of a group have the same client id and are both alive: they consume the same queues",
-			"group", group, "clientId", cl.ID, "remote", cl.Conn.RemoteAddr())
 	}
 }
 

@@ -25,7 +25,7 @@ type Client struct {
 	heard int64
 	// missed counts the heartbeats of the same client id on other connections since the last one on this.
 	missed int
-	// twice: it is known that another connection of this id is alive too.
+	// twice: another connection of this id is alive too, and that has been looked into.
 	twice bool
 	// broadcasts is what its own last heartbeat said.
 	broadcasts bool

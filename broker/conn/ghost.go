@@ -1,6 +1,7 @@
 package conn
 
 import (
+	"slices"
 	"time"
 
 	"skylark/reactor"
@@ -22,6 +23,7 @@ func (c *Consumers) noteBeat(cl *Client) (ghosts []*Client, twice bool) {
 		cl.missed, cl.twice = 0, false
 		return nil, false
 	}
+	again := cl.missed > 0 && !cl.twice // it spoke, another spoke, it speaks again
 	for _, other := range c.clients {
 		if other.ID != cl.ID || other == cl {
 			continue
@@ -29,12 +31,39 @@ func (c *Consumers) noteBeat(cl *Client) (ghosts []*Client, twice bool) {
 		other.missed++
 		if other.missed >= GhostBeats && cl.heard-other.heard >= GhostAge.Milliseconds() {
 			ghosts = append(ghosts, other)
-		} else if cl.missed > 0 && !cl.twice { // it spoke, the other spoke, it speaks again
+		} else if again {
 			twice, cl.twice, other.twice = true, true, true
 		}
 	}
 	cl.missed = 0
 	return ghosts, twice
+}
+
+// checkTwins warns of a client id that alternates between connections, unless one consumer has them all.
+func (m *ConsumerManager) checkTwins(c *Consumers, cl *Client) {
+	warn := func(remote any) {
+		m.seen.twice.Add(1)
+		m.log.Warn("two connections of a group have the same client id and are both alive: they consume the same queues",
+			"group", c.Group, "clientId", cl.ID, "remote", remote)
+	}
+	if m.on.Twins == nil {
+		warn(cl.Conn.RemoteAddr())
+		return
+	}
+	list := slices.DeleteFunc(c.Clients(), func(other *Client) bool { return other.ID != cl.ID })
+	m.on.Twins(c.Group, list, func(addrs []string, complete bool) {
+		if len(addrs) > 1 {
+			warn(addrs)
+		} else if !complete { // a later heartbeat asks again
+			c.mu.Lock()
+			defer c.mu.Unlock()
+			for _, asked := range list {
+				if now := c.clients[asked.Conn.ID()]; now != nil {
+					now.twice = false
+				}
+			}
+		}
+	})
 }
 
 // dropGhosts has the broker end them.
@@ -50,7 +79,7 @@ func (m *ConsumerManager) dropGhosts(group string, cl *Client, ghosts []*Client)
 // GhostCount is how many members were ended because their client was seen elsewhere.
 func (m *ConsumerManager) GhostCount() int64 { return m.seen.ghosts.Load() }
 
-// DoubleCount is how many times two living connections were found to have the same client id in a group.
+// DoubleCount is how many times two living consumers were found to have the same client id in a group.
 func (m *ConsumerManager) DoubleCount() int64 { return m.seen.twice.Load() }
 
 // Elsewhere finds a member's connection that is not the given one, nil when it has none.

@@ -67,8 +67,7 @@ var explanations = map[Cause]struct{ summary, advice string }{
 	MessagesPassedOver: {"Messages were passed over while the filters differed",
 		"Once all members agree, reset these queues. The messages after those offsets come again too."},
 	SharedClientID: {"Several consumers have one client id",
-		"They consume the same queues. Give each process its own instanceName. " +
-			"A single client that has just moved to another proxy looks the same, and needs no change."},
+		"They consume the same queues. Give each process its own instanceName."},
 	StuckMessage: {"One message holds the offset back",
 		"Later messages are finished. Find out why the handler for this message does not return."},
 	UnreadExpiring: {"Unread messages will soon be deleted",
@@ -174,6 +173,8 @@ func (s *Session) DiagnoseGroup(ctx context.Context, a *DiagnoseArgs) (*Diagnosi
 			return nil, err
 		}
 	}
+	checks := s.checkMembers(ctx, a.Group)
+	after.confirmSharedIDs(checks)
 	d := diagnose(before, after, window, max(after.sentBack, s.recentRetries(ctx, after)))
 	if after == before {
 		d.InRate = after.inRate
@@ -500,17 +501,5 @@ func (d *Diagnosis) addPassedOver(g *Group) {
 	}
 	if count > 0 {
 		d.add(MessagesPassedOver, queues, "{0} messages; to recover them, run: {1}", count, strings.Join(resets, "; "))
-	}
-}
-
-// addSharedIDs leaves out groups that pop: they divide no queues, and a gRPC client is a member once for each proxy.
-func (d *Diagnosis) addSharedIDs(before, after *Group) {
-	if !slices.ContainsFunc(after.Queues, func(q Progress) bool { return q.Owner != "" && !q.Popped }) {
-		return
-	}
-	for _, id := range sortedKeys(after.sharedIDs) {
-		if before.sharedIDs[id] != nil {
-			d.add(SharedClientID, nil, "{0} is connected from {1}", id, strings.Join(after.sharedIDs[id], ", "))
-		}
 	}
 }

@@ -248,6 +248,8 @@ type Group struct {
 	mapped      bool                  // see insight.Group
 	limits      map[string]rate.Usage // by broker
 	masterless  map[string]bool       // the brokers for which a slave has answered
+
+	idsConfirmed bool // see confirmSharedIDs
 }
 
 // GetGroup describes a group, with the owner and the lag of each queue.

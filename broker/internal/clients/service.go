@@ -83,7 +83,8 @@ func New(o Options) *Service {
 	}
 	svc := &Service{o: o, activity: newActivity(o.Stats)}
 	svc.members = conn.NewConsumerManager(o.Clock, o.Log, tasks.Millis(o.Config.Broker().ChannelExpiredTimeout), conn.Events{
-		Changed: svc.membersChanged, Registered: svc.subscribed, Gone: svc.o.Filters.Unregister, Ghost: svc.closeGhost})
+		Changed: svc.membersChanged, Registered: svc.subscribed, Gone: svc.o.Filters.Unregister, Ghost: svc.closeGhost,
+		Twins: svc.askTwins})
 	return svc
 }
 

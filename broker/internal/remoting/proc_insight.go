@@ -3,6 +3,7 @@ package remoting
 import (
 	"encoding/json"
 
+	"skylark/broker/internal/clients"
 	"skylark/broker/internal/durable"
 	"skylark/broker/internal/manage"
 	"skylark/codec"
@@ -16,6 +17,7 @@ import (
 // SKYLARK_GET_AUDIT_LOG (31009), SKYLARK_RESEND_TO_POP (31010), SKYLARK_GET_ACTIVITY (31051).
 type insightProcessor struct {
 	manage  *manage.Service
+	clients *clients.Service
 	audit   *access.Audit
 	durable *durable.Waiter
 }
@@ -40,6 +42,13 @@ func (p *insightProcessor) groups(r *rpc.Request) response {
 		}
 	}
 	return standardJSON(list, nil)
+}
+
+func (p *insightProcessor) group(_ *rpc.Request, h *insight.GroupHeader) response {
+	if h.Members == nil || !*h.Members {
+		return standardJSON(p.manage.InspectGroup(h))
+	}
+	return standardJSON(insight.MemberCheck{Checked: true, SharedIDs: p.clients.SharedIDs(h.Group)}, nil)
 }
 
 func (p *insightProcessor) pending(_ *rpc.Request, h *insight.PendingHeader) response {

@@ -195,11 +195,10 @@ func addQueryRows(t *reqtable.Table, p *pools, o *Options) {
 	t.Add(codec.ReqPreviewRetention, p.admin, reqtable.Cluster, reqtable.Get,
 		withHeader(asks(disk.manage.PreviewRetention, standardJSON)))
 
-	tools := &insightProcessor{o.Manage, o.Access.Audit, o.Durable}
+	tools := &insightProcessor{o.Manage, o.Clients, o.Access.Audit, o.Durable}
 	t.Add(codec.ReqListGroups, p.admin, reqtable.Group, reqtable.List, noArgs(tools.groups))
 	t.Add(codec.ReqGetActivity, p.admin, reqtable.Topic|reqtable.Group, reqtable.Get, withHeader(tools.activity))
-	t.Add(codec.ReqInspectGroup, p.admin, reqtable.Group, reqtable.Get,
-		withHeader(asks(tools.manage.InspectGroup, standardJSON)))
+	t.Add(codec.ReqInspectGroup, p.admin, reqtable.Group, reqtable.Get, withHeader(tools.group))
 	t.Add(codec.ReqListPending, p.admin, reqtable.Cluster, reqtable.Get, withHeader(tools.pending))
 	t.Add(codec.ReqGetAuditLog, p.admin, reqtable.Cluster, reqtable.Get, noArgs(tools.auditLog))
 	t.Add(codec.ReqResendToPop, p.admin, reqtable.Group, reqtable.Sub, withHeader(tools.resend))

@@ -1,6 +1,9 @@
 package messaging_test
 
 import (
+	"fmt"
+	"slices"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -167,6 +170,45 @@ func TestGhosts(t *testing.T) {
 		}
 		require.Len(t, b.Clients.Consumers().Get("G").Clients(), 2)
 		require.Equal(t, "1", b.RuntimeInfo()["consumerClientIdTwiceTotal"], "said once")
+	})
+}
+
+// The Go client sends its heartbeats through one proxy after the other, and a gRPC client through all of them.
+func TestOneConsumerOnTwoConnectionsCausesNoWarning(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := VirtualBroker(t, "")
+		b.CreateTopic("T", 1, 6)
+		dial := func(started *atomic.Int64, protocol string) *Peer {
+			p := b.Dial()
+			p.Serve = func(req *codec.Command) *codec.Command {
+				resp := codec.NewResponse(req, codec.RespSuccess, "json: unsupported value: NaN")
+				if started.Load() != 0 {
+					resp.Body, _ = body.Encode(&body.ConsumerRunningInfo{Properties: map[string]string{
+						"protocol": protocol, body.RunningConsumerStartTimestamp: fmt.Sprint(started.Load())}})
+				}
+				return resp
+			}
+			return p
+		}
+		alternate := func(group string, peers ...*Peer) string {
+			for _, p := range slices.Repeat(peers, 3) {
+				Permitted(t, p.CallJSON(codec.ReqHeartBeat, nil, &body.HeartbeatData{ClientID: "c",
+					ProducerDataSet: []*body.ProducerData{{GroupName: codec.InnerProducerGroup}},
+					ConsumerDataSet: []*body.ConsumerData{{GroupName: group, ConsumeType: body.ConsumePassively}}}))
+				Elapse(2 * time.Second)
+			}
+			return b.RuntimeInfo()["consumerClientIdTwiceTotal"]
+		}
+		var one, two atomic.Int64
+		one.Store(1000)
+		first, second, twin := dial(&one, ""), dial(&one, ""), dial(&two, "")
+		require.Equal(t, "0", alternate("G", first, second))
+		require.Equal(t, "0", alternate("G", first, second, twin), "it cannot report yet")
+		require.NotContains(t, b.Log.String(), "same client id")
+		two.Store(2000)
+		require.Equal(t, "1", alternate("G", first, second, twin))
+		require.Contains(t, b.Log.String(), "same client id")
+		require.Equal(t, "1", alternate("P", dial(&one, "gRPC"), dial(&two, "gRPC")))
 	})
 }
 

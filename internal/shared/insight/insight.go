@@ -36,7 +36,20 @@ type GroupHeader struct {
 	ResetTo *int64 `ext:"resetTo"`
 	// Probe asks for Queue.Unavailable, which may take as long as a read from the tier.
 	Probe *bool `ext:"probe"`
+	// Members asks for a MemberCheck in place of the Group. The broker may wait a second for the members.
+	Members *bool `ext:"members"`
 }
+
+// MemberCheck is what a broker finds wrong with the members of a group.
+type MemberCheck struct {
+	// Checked is false if it is decoded from the Group of a broker that does not know GroupHeader.Members.
+	Checked bool `json:"checked"`
+	// SharedIDs has an address for each consumer, by the client id that they share.
+	SharedIDs map[string][]string `json:"sharedIds,omitempty"`
+}
+
+// RunningProtocol is a property of a consumer's report. It is GRPC if a proxy has written the report for a gRPC client.
+const RunningProtocol, GRPC = "protocol", "gRPC"
 
 // Group is the response to SKYLARK_INSPECT_GROUP.
 type Group struct {

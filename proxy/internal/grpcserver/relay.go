@@ -14,6 +14,7 @@ import (
 
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/shared/insight"
 )
 
 var errNoStream = errors.New("the client has no telemetry stream")
@@ -72,7 +73,7 @@ func newNonce() string { return strconv.FormatUint(rand.Uint64(), 16) }
 
 // runningInfo describes a consumer from its settings. Only its stacks come from the client.
 func (cl *client) runningInfo(ctx context.Context, t *telemetryStream, withStacks bool) ([]byte, error) {
-	info := &body.ConsumerRunningInfo{Properties: map[string]string{"protocol": "gRPC",
+	info := &body.ConsumerRunningInfo{Properties: map[string]string{insight.RunningProtocol: insight.GRPC,
 		body.RunningConsumerStartTimestamp: strconv.FormatInt(cl.since.UnixMilli(), 10),
 		body.RunningClientVersion:          t.call.metadata("x-mq-client-version")},
 		MQTable: map[body.MessageQueue]*body.ProcessQueueInfo{}, MQPopTable: map[body.MessageQueue]*body.PopProcessQueueInfo{},

@@ -383,6 +383,7 @@ export default {
   'Messages were passed over while the filters differed': '过滤条件不一致期间有消息被跳过',
   'Once all members agree, reset these queues. The messages after those offsets come again too.': '待所有成员一致后，请重置这些队列。这些位点之后的消息也会再次投递。',
   'Several consumers have one client id': '多个消费者使用同一个客户端 ID',
+  'They consume the same queues. Give each process its own instanceName.': '它们会消费相同的队列。请为每个进程设置不同的 instanceName。',
   'They consume the same queues. Give each process its own instanceName. A single client that has just moved to another proxy looks the same, and needs no change.':
     '它们会消费相同的队列。请为每个进程设置不同的 instanceName。刚切换到另一个 Proxy 的单个客户端也会如此显示，此时无需处理。',
   'Order is kept within each': '保序范围',
