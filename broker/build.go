@@ -220,7 +220,7 @@ func (b *Broker) buildServices(h inside.Hooks, crashed bool) error {
 	})
 	b.newQueues = newqueues.New(newqueues.Options{Config: b.o.Config, Clock: b.o.Clock, Log: b.log, Self: b.self,
 		Tasks: b.tasks, Store: b.store, Topics: b.topics, Statics: b.statics, Offsets: b.offsets, Registrar: b.registrar,
-		Groups: b.groups, Writable: b.mirrors.Writable, Roster: b.roster, Stale: b.stale})
+		Groups: b.groups, Writable: b.mirrors.Writable, Roster: b.roster, Stale: b.stale, Access: b.access})
 	b.passedOver = &passedover.Tracker{Store: b.store, Consumers: b.clients.Consumers(), Clock: b.o.Clock, Log: b.log}
 	b.passedOver.Load(b.o.FS, path.Join(b.o.Config.Store().StorePathRootDir, "config"))
 	b.receive = receive.New(receive.Options{
@@ -362,7 +362,6 @@ func (b *Broker) buildRemoting(h inside.Hooks) {
 		Consume: b.consume, Receive: b.receive, Manage: b.manage, Cluster: b.cluster, Server: b.server,
 		Settings: b.remoteSettings(), Statics: b.statics, StaticQueues: b.staticQueues, Mirrors: b.mirrors, Passes: b.passes,
 		Interceptors: h.Interceptors, Access: b.access, Admit: b.admit, PageCacheBusy: h.PageCacheBusy, Retire: b.retire,
-		Denied: b.newQueues.Denied,
 	})
 }
 

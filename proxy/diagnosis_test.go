@@ -10,6 +10,7 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/ops"
+	"skylark/internal/testkit/grpcclient"
 )
 
 // diagnose returns a line for each finding.
@@ -34,23 +35,27 @@ func subscriber(group string) *body.HeartbeatData {
 			MessageModel: body.Clustering, SubscriptionDataSet: []*body.SubscriptionData{{Topic: "T", SubString: "tag"}}}}}
 }
 
+// consumerOf reports the time of its start, or never answers if that is "".
+func consumerOf(user client.Credentials, started string) client.Options {
+	return client.Options{Credentials: user, Handler: func(_ *client.Conn, req *codec.Command) *codec.Command {
+		if started == "" {
+			return nil
+		}
+		resp := codec.NewResponse(req, codec.RespSuccess, "")
+		resp.Body, _ = body.Encode(&body.ConsumerRunningInfo{
+			Properties: map[string]string{body.RunningConsumerStartTimestamp: started},
+			MQTable:    map[body.MessageQueue]*body.ProcessQueueInfo{{Topic: "T", BrokerName: "a"}: {}}})
+		return resp
+	}}
+}
+
 func TestDiagnosisTellsAClientThatMovesFromTwoWithOneID(t *testing.T) {
 	t.Parallel()
 	s := newSystem(t, enforcing)
 	s.addAlice()
 	first, second := s.addProxy(enforcing).RemotingAddr(), s.addProxy(enforcing).RemotingAddr()
 	connect := func(addr, started string) {
-		c := s.dial(addr, client.Options{Credentials: alice, Handler: func(_ *client.Conn, req *codec.Command) *codec.Command {
-			if started == "" {
-				return nil
-			}
-			resp := codec.NewResponse(req, codec.RespSuccess, "")
-			resp.Body, _ = body.Encode(&body.ConsumerRunningInfo{
-				Properties: map[string]string{body.RunningConsumerStartTimestamp: started},
-				MQTable:    map[body.MessageQueue]*body.ProcessQueueInfo{{Topic: "T", BrokerName: "a"}: {}}})
-			return resp
-		}})
-		require.NoError(t, c.Heartbeat(t.Context(), addr, subscriber("G")))
+		require.NoError(t, s.dial(addr, consumerOf(alice, started)).Heartbeat(t.Context(), addr, subscriber("G")))
 	}
 	connect(first, "1000")
 	connect(second, "1000")
@@ -60,4 +65,102 @@ func TestDiagnosisTellsAClientThatMovesFromTwoWithOneID(t *testing.T) {
 	require.Equal(t, "healthy", s.diagnose(root, "G"))
 	connect(second, "2000")
 	require.Regexp(t, `^shared-client-id one is connected from [\d.:]+, [\d.:]+$`, s.diagnose(root, "G"))
+}
+
+func (s *system) addUser(broker, name string, grants ...string) client.Credentials {
+	_, err := s.direct(broker).ask(codec.ReqAuthCreateUser, &codec.UserRequestHeader{Username: name},
+		&body.UserInfo{Password: name + "-secret"})
+	require.NoError(s, err)
+	for _, grant := range grants {
+		s.setRight(broker, name, grant+" Allow")
+	}
+	return client.Credentials{AccessKey: name, SecretKey: name + "-secret"}
+}
+
+// setRight takes "resource action decision".
+func (s *system) setRight(broker, user, entry string) {
+	f := strings.Fields(entry)
+	_, err := s.direct(broker).ask(codec.ReqAuthCreateACL, struct{}{}, &body.ACLInfo{Subject: "User:" + user,
+		Policies: []*body.ACLPolicy{{Entries: []*body.ACLEntry{{Resource: f[0], Actions: f[1:2], Decision: f[2]}}}}})
+	require.NoError(s, err)
+}
+
+func TestDiagnosisNamesARevokedRightAtOnce(t *testing.T) {
+	t.Parallel()
+	for _, via := range []string{"broker", "remoting", "gRPC"} {
+		t.Run(via, func(t *testing.T) {
+			t.Parallel()
+			s := newSystem(t, enforcing)
+			shop, addr := s.addUser("a", "shop", "Topic:T Sub", "Group:G Sub"), s.addr("a")
+			if via == "remoting" {
+				addr = s.addProxy(enforcing).RemotingAddr()
+			}
+			if via == "gRPC" {
+				c := s.grpcClient(s.addProxy(enforcing), grpcclient.Options{Topic: "T", Group: "G", Credentials: shop})
+				_, err := c.Announce(t.Context())
+				require.NoError(t, err)
+				require.NoError(t, c.Heartbeat(t.Context()))
+			} else {
+				require.NoError(t, s.dial(addr, consumerOf(shop, "1")).Heartbeat(t.Context(), addr, subscriber("G")))
+			}
+			for _, stranger := range []client.Credentials{{}, {AccessKey: "shop", SecretKey: "wrong"}, s.addUser("a", "other")} {
+				c := s.dial(s.addr("a"), client.Options{Credentials: stranger})
+				require.Error(t, c.Heartbeat(t.Context(), c.addr, subscriber("G")))
+			}
+			require.Equal(t, "healthy", s.diagnose(root, "G"))
+			for _, resource := range []string{"Topic:T", "Group:G"} {
+				s.setRight("a", "shop", resource+" Sub Deny")
+				require.Equal(t, "access-denied user shop lacks the right Sub to "+resource+" on a", s.diagnose(root, "G"))
+				s.setRight("a", "shop", resource+" Sub Allow")
+				require.Equal(t, "healthy", s.diagnose(root, "G"))
+			}
+			_, err := s.direct("a").ask(codec.ReqAuthDeleteUser, &codec.UserRequestHeader{Username: "shop"}, nil)
+			require.NoError(t, err)
+			require.Equal(t, "access-denied user shop is not accepted on a", s.diagnose(root, "G"))
+			viewer := s.addUser("a", "viewer", "Group:G Get", "Topic:T Get")
+			require.Equal(t, "access-denied a consumer's user is not accepted on a", s.diagnose(viewer, "G"))
+		})
+	}
+}
+
+func TestDiagnosisNamesARightThatWasNeverGranted(t *testing.T) {
+	t.Parallel()
+	s := newSystem(t, enforcing)
+	p, shop := s.addProxy(enforcing), s.addUser("a", "shop", "Topic:T Sub")
+	viewer := s.addUser("a", "viewer", "Group:* Get")
+	direct := s.dial(s.addr("a"), client.Options{Credentials: shop})
+	proxied := s.dial(p.RemotingAddr(), client.Options{Credentials: shop})
+	require.Error(t, direct.Heartbeat(t.Context(), direct.addr, subscriber("G")))
+	require.Error(t, proxied.Heartbeat(t.Context(), proxied.addr, subscriber("heartbeat")))
+	_, err := proxied.ask(codec.ReqGetRouteInfoByTopic, &codec.GetRouteInfoRequestHeader{Topic: "%RETRY%route"}, nil)
+	require.Error(t, err)
+	_, err = s.grpcClient(p, grpcclient.Options{Topic: "T", Group: "grpc", Credentials: shop}).Announce(t.Context())
+	require.Error(t, err)
+	for _, group := range []string{"G", "heartbeat", "route", "grpc"} { // only the first exists
+		s.eventually(func() bool { return strings.HasPrefix(s.diagnose(root, group), "access-denied") })
+		lack := " lacks the right Sub to Group:" + group + " on a\nno-consumer"
+		require.Equal(t, "access-denied user shop"+lack, s.diagnose(root, group))
+		require.Equal(t, "access-denied a consumer's user"+lack, s.diagnose(viewer, group))
+	}
+	s.setRight("a", "shop", "Group:* Sub Allow")
+	require.Equal(t, "no-consumer", s.diagnose(root, "G"))
+	require.Contains(t, s.diagnose(root, "route"), "does not exist")
+}
+
+func TestDiagnosisNamesTheBrokerThatDeniesAGroup(t *testing.T) {
+	t.Parallel()
+	s := newSystem(t, enforcing)
+	s.brokers["b"] = s.startBroker("b", enforcing)
+	s.addTopic("b", "Other", "MIXED")
+	shop := s.addUser("a", "shop", "Topic:T Sub", "Group:G Sub")
+	s.addUser("b", "shop", "Group:G Sub")
+	c := s.dial(s.addr("a"), consumerOf(shop, "1"))
+	require.NoError(t, c.Heartbeat(t.Context(), s.addr("a"), subscriber("G")))
+	require.Error(t, c.Heartbeat(t.Context(), s.addr("b"), subscriber("G")))
+	_, err := s.dial(s.addr("b"), client.Options{Credentials: s.addUser("b", "other")}).
+		Pull(t.Context(), s.addr("b"), client.PullRequest{Group: "G", Topic: "Other"})
+	require.Error(t, err)
+	require.Equal(t, "healthy", s.diagnose(root, "G"), "b has nothing for the group")
+	s.addTopic("b", "T", "MIXED")
+	require.Equal(t, "access-denied user shop lacks the right Sub to Topic:T on b", s.diagnose(root, "G"))
 }

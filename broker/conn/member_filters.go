@@ -48,6 +48,17 @@ func (c *Consumers) OwnSubscription(conn reactor.Conn, topic []byte, version int
 	return s, true
 }
 
+// TopicsOf returns the topics that the heartbeats on a connection subscribe.
+func (c *Consumers) TopicsOf(conn reactor.Conn) []string {
+	c.own.mu.RLock()
+	m := c.own.byConn[conn.ID()]
+	c.own.mu.RUnlock()
+	if m == nil {
+		return nil
+	}
+	return slices.Collect(maps.Keys(m.subs))
+}
+
 // AskAgain makes the response to a member's next heartbeat ask for its subscriptions.
 func (c *Consumers) AskAgain(conn reactor.Conn) { c.OwnSubscription(conn, nil, 0) }
 

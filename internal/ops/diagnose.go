@@ -18,6 +18,7 @@ type Cause string
 const (
 	BrokerDown           Cause = "broker-down"
 	NoMaster             Cause = "no-master"
+	AccessDenied         Cause = "access-denied"
 	Disabled             Cause = "disabled"
 	DamagedRecord        Cause = "damaged-record"
 	ArchiveUnreadable    Cause = "archive-unreadable"
@@ -49,6 +50,9 @@ var explanations = map[Cause]struct{ summary, advice string }{
 		"The lag leaves out its messages. Start that broker. If it is gone for good, run mqadmin wipeWritePerm for it."},
 	NoMaster: {"A broker has no master, and the group finishes nothing there",
 		"Start the replicas that are down. In controller mode, also check that most controllers are running."},
+	AccessDenied: {"Access control denies a consumer",
+		"Grant the right with 'skylark admin policy set USER RESOURCE Sub,Get', and check that no entry denies it or limits " +
+			"it to other addresses. If that user should not consume here, stop its consumer."},
 	Disabled: {"Consumption is switched off", "Enable the group."},
 	NoConsumer: {"No consumer is connected", "Start a consumer, or delete the group if it is no longer needed. " +
 		"If one is running, look for 'access denied' in the logs of the proxies and brokers."},
@@ -160,7 +164,9 @@ func (s *Session) DiagnoseGroup(ctx context.Context, a *DiagnoseArgs) (*Diagnosi
 	}
 	began := time.Now()
 	before, err := s.GetGroup(ctx, &a.GroupArgs)
-	if err != nil {
+	if err != nil && KindOf(err) == NotFound {
+		return s.diagnoseUnknown(ctx, a.Group, err)
+	} else if err != nil {
 		return nil, err
 	}
 	after := before
@@ -179,6 +185,7 @@ func (s *Session) DiagnoseGroup(ctx context.Context, a *DiagnoseArgs) (*Diagnosi
 	if after == before {
 		d.InRate = after.inRate
 	}
+	d.addDenials(after, checks)
 	former := s.strandedQueues(ctx, after)
 	d.addOutage(BrokerDown, nil, s.downBrokers(ctx, after, former))
 	if missing := s.missingTopics(ctx, after); len(missing) > 0 {

@@ -63,3 +63,53 @@ func (d *Diagnosis) addSharedIDs(before, after *Group) {
 		}
 	}
 }
+
+// addDenials puts its findings first. Unless the group is idle, a broker's denials count only if they keep members from it.
+func (d *Diagnosis) addDenials(g *Group, c memberChecks) {
+	idle, brokers := d.Members == 0 && d.OutRate == 0, map[[2]string][]string{}
+	for _, a := range c.answers {
+		for _, denial := range a.Value.Denials {
+			if !idle && !denial.Member && !slices.ContainsFunc(denial.Topics, func(t string) bool { return g.subscribed[t] }) {
+				continue
+			}
+			if key := [2]string{denial.User, denial.Resource}; !slices.Contains(brokers[key], a.Broker.Name) {
+				brokers[key] = append(brokers[key], a.Broker.Name)
+			}
+			if d.OutRate == 0 {
+				d.excuse(func(q Progress) bool { return q.Broker == a.Broker.Name && slices.Contains(denial.Topics, q.Topic) },
+					UnownedQueue, SlowConsumers)
+			}
+		}
+	}
+	byName := func(a, b [2]string) int { return slices.Compare(a[:], b[:]) }
+	for i, key := range slices.SortedFunc(maps.Keys(brokers), byName) {
+		f := *d.addDenial(key[0], key[1], strings.Join(brokers[key], ", "))
+		d.Findings = slices.Insert(d.Findings[:len(d.Findings)-1], i, f)
+	}
+}
+
+func (d *Diagnosis) addDenial(user, resource, brokers string) (f *Finding) {
+	switch {
+	case resource != "" && user != "":
+		return d.add(AccessDenied, nil, "user {0} lacks the right Sub to {1} on {2}", user, resource, brokers)
+	case resource != "":
+		return d.add(AccessDenied, nil, "a consumer's user lacks the right Sub to {0} on {1}", resource, brokers)
+	case user != "":
+		f = d.add(AccessDenied, nil, "user {0} is not accepted on {1}", user, brokers)
+	default:
+		f = d.add(AccessDenied, nil, "a consumer's user is not accepted on {0}", brokers)
+	}
+	f.Advice = "The user is missing or disabled there, or has another password. " +
+		"Restore it, or correct the consumer's credentials."
+	return f
+}
+
+// diagnoseUnknown returns notFound, unless the group does not exist because its consumers are denied.
+func (s *Session) diagnoseUnknown(ctx context.Context, group string, notFound error) (*Diagnosis, error) {
+	d := &Diagnosis{Group: group}
+	if d.addDenials(&Group{}, s.checkMembers(ctx, group)); len(d.Findings) == 0 {
+		return nil, notFound
+	}
+	d.add(NoConsumer, nil, "")
+	return d, nil
+}

@@ -46,10 +46,25 @@ func (svc *Service) Returned(since int64) {
 	chans.Notify(svc.wake)
 }
 
+// deniedSince returns the time in ms of a subscriber's first denial, or 0. Each replica group has its own policies, so a
+// group may begin on the others while this one denies it. It must then start where the queues ended at its first attempt.
+func (svc *Service) deniedSince(s stale.Subscriber) int64 {
+	if since := svc.o.Access.DeniedSince(s.Group, s.Topic); since != 0 && svc.isOrdinary(s.Topic) {
+		return since
+	}
+	return 0
+}
+
+// MayOwe reports whether OwedFrom can have an offset for a group. It does not wait.
+func (svc *Service) MayOwe(group, name string) bool {
+	s := stale.Subscriber{Group: group, Topic: name}
+	return svc.o.Stale.Awaits(s) || svc.deniedSince(s) != 0
+}
+
 // OwedFrom returns where a group without an offset begins a queue in place of its end. It may wait for the disk.
 func (svc *Service) OwedFrom(group, name string, id int32) (at codec.QueueOffset, ok bool) {
 	s := stale.Subscriber{Group: group, Topic: name}
-	since, denied := svc.o.Stale.AwaitedSince(s), svc.denied.since(s)
+	since, denied := svc.o.Stale.AwaitedSince(s), svc.deniedSince(s)
 	if since == 0 { // a younger topic has no group that began during the absence
 		if since = svc.o.Stale.AwaitedSince(stale.Everyone); since != 0 && svc.firstStoreTime(name) >= since {
 			since = 0
@@ -64,7 +79,7 @@ func (svc *Service) OwedFrom(group, name string, id int32) (at codec.QueueOffset
 
 // Forget is told that a group was deleted with its offsets.
 func (svc *Service) Forget(group string) {
-	svc.denied.forget(func(s stale.Subscriber, _ span) bool { return s.Group == group })
+	svc.o.Access.ForgetDenials(group)
 	svc.o.Stale.ForgetOffsets(group)
 	svc.o.Stale.StopAwaiting(func(s stale.Subscriber) bool { return s.Group == group })
 	svc.o.Stale.Save()

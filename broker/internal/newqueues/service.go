@@ -27,6 +27,7 @@ import (
 	"skylark/config"
 	"skylark/internal/chans"
 	"skylark/internal/clock"
+	"skylark/internal/shared/access"
 	"skylark/internal/shared/insight"
 	"skylark/store"
 )
@@ -52,6 +53,7 @@ type Options struct {
 	Offsets   *offset.Manager
 	Roster    *roster.Table
 	Stale     *stale.Table
+	Access    *access.Service
 	Registrar *registry.Registrar
 	// Writable refuses the topics whose offsets come from a mirror.
 	Writable func(topic string) error
@@ -59,9 +61,8 @@ type Options struct {
 
 // Service asks in the background, so that no broker's failure delays the creation of a topic.
 type Service struct {
-	o      Options
-	wake   chan struct{}
-	denied denials
+	o    Options
+	wake chan struct{}
 
 	mu          sync.Mutex
 	changed     map[string]bool // since the last round
@@ -77,7 +78,7 @@ type Service struct {
 // New returns a Service, which does nothing until Run.
 func New(o Options) *Service {
 	return &Service{o: o, wake: make(chan struct{}, 1), changed: map[string]bool{}, open: map[string][]string{},
-		peers: map[string]*peer{}, denied: denials{spans: map[stale.Subscriber]span{}, users: map[string]int{}}}
+		peers: map[string]*peer{}}
 }
 
 // Changed is told of topics that were created or changed. It does not wait.
@@ -101,7 +102,6 @@ func (svc *Service) Run() {
 		case <-svc.wake:
 			svc.round(false)
 		case <-t.C():
-			svc.expireDenials()
 			svc.round(true)
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"skylark/broker/internal/clients"
 	"skylark/broker/internal/produce"
 	"skylark/codec"
-	"skylark/codec/body"
 	"skylark/internal/protocol"
 	"skylark/internal/shared/access"
 	"skylark/internal/shared/insight"
@@ -91,9 +90,7 @@ func (g guard) identify(r *rpc.Request) (*access.Caller, error) {
 func (g guard) check(r *rpc.Request, row *reqtable.Row, args any) bool {
 	c, err := g.identify(r)
 	if err == nil && !c.Unrestricted() {
-		if err = g.authorize(r, c, row, args); err != nil {
-			g.noteDenied(c.Name(), args)
-		}
+		err = g.authorize(r, c, row, args)
 	}
 	if err != nil {
 		g.deny(r, err).send(r)
@@ -105,27 +102,6 @@ func (g guard) check(r *rpc.Request, row *reqtable.Row, args any) bool {
 		clients.SessionOf(r.Conn()).Registrant.Store(c)
 	}
 	return true
-}
-
-// noteDenied reports the requests with which a clustering consumer begins.
-func (g guard) noteDenied(user string, args any) {
-	switch a := args.(type) {
-	case *codec.QueryConsumerOffsetRequestHeader:
-		g.o.Denied(user, a.ConsumerGroup, a.Topic)
-	case *codec.PopMessageRequestHeader:
-		g.o.Denied(user, a.ConsumerGroup, a.Topic)
-	case *body.HeartbeatData:
-		for _, cd := range a.ConsumerDataSet {
-			if cd == nil || cd.MessageModel == body.Broadcasting {
-				continue
-			}
-			for _, sub := range cd.SubscriptionDataSet {
-				if sub != nil {
-					g.o.Denied(user, cd.GroupName, sub.Topic)
-				}
-			}
-		}
-	}
 }
 
 // deny records a denial and returns its response.

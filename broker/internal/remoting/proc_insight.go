@@ -3,7 +3,6 @@ package remoting
 import (
 	"encoding/json"
 
-	"skylark/broker/internal/clients"
 	"skylark/broker/internal/durable"
 	"skylark/broker/internal/manage"
 	"skylark/codec"
@@ -17,7 +16,7 @@ import (
 // SKYLARK_GET_AUDIT_LOG (31009), SKYLARK_RESEND_TO_POP (31010), SKYLARK_GET_ACTIVITY (31051).
 type insightProcessor struct {
 	manage  *manage.Service
-	clients *clients.Service
+	guard   guard
 	audit   *access.Audit
 	durable *durable.Waiter
 }
@@ -44,11 +43,19 @@ func (p *insightProcessor) groups(r *rpc.Request) response {
 	return standardJSON(list, nil)
 }
 
-func (p *insightProcessor) group(_ *rpc.Request, h *insight.GroupHeader) response {
+func (p *insightProcessor) group(r *rpc.Request, h *insight.GroupHeader) response {
 	if h.Members == nil || !*h.Members {
 		return standardJSON(p.manage.InspectGroup(h))
 	}
-	return standardJSON(insight.MemberCheck{Checked: true, SharedIDs: p.clients.SharedIDs(h.Group)}, nil)
+	o := p.guard.o
+	check := insight.MemberCheck{Checked: true, SharedIDs: o.Clients.SharedIDs(h.Group),
+		Denials: o.Clients.Denials(h.Group, o.Access.Attempts(h.Group))}
+	if p.guard.caller(r).Cluster(o.Config.Broker().BrokerClusterName, reqtable.Get) != nil { // as for the audit log
+		for i := range check.Denials {
+			check.Denials[i].User = ""
+		}
+	}
+	return standardJSON(check, nil)
 }
 
 func (p *insightProcessor) pending(_ *rpc.Request, h *insight.PendingHeader) response {

@@ -59,8 +59,6 @@ type Options struct {
 
 	Server   *rpc.Server
 	Settings *update.Settings
-	// Denied is that of newqueues.Service.
-	Denied func(user, group, topic string)
 	// PageCacheBusy reports that appends are stalled.
 	PageCacheBusy func() bool
 	// Interceptors run before forwarding and the role check.

@@ -195,7 +195,7 @@ func addQueryRows(t *reqtable.Table, p *pools, o *Options) {
 	t.Add(codec.ReqPreviewRetention, p.admin, reqtable.Cluster, reqtable.Get,
 		withHeader(asks(disk.manage.PreviewRetention, standardJSON)))
 
-	tools := &insightProcessor{o.Manage, o.Clients, o.Access.Audit, o.Durable}
+	tools := &insightProcessor{o.Manage, guard{o}, o.Access.Audit, o.Durable}
 	t.Add(codec.ReqListGroups, p.admin, reqtable.Group, reqtable.List, noArgs(tools.groups))
 	t.Add(codec.ReqGetActivity, p.admin, reqtable.Topic|reqtable.Group, reqtable.Get, withHeader(tools.activity))
 	t.Add(codec.ReqInspectGroup, p.admin, reqtable.Group, reqtable.Get, withHeader(tools.group))

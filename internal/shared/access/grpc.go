@@ -58,10 +58,14 @@ func (p *Principal) Publish(topic string) error { return p.Record(p.caller.Topic
 
 // Consume implements backend.Principal.
 func (p *Principal) Consume(topic, group string) error {
-	if topic == "" {
-		return p.Record(p.caller.Group(group, acl.Sub))
+	err := p.caller.Group(group, acl.Sub)
+	if topic != "" {
+		err = p.caller.Consume(topic, group)
 	}
-	return p.Record(p.caller.Consume(topic, group))
+	if err != nil {
+		p.caller.noteAttempt(group, topic, false)
+	}
+	return p.Record(err)
 }
 
 // Record writes a denial to the audit log, unless it is nil, and returns it.

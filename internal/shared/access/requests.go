@@ -46,6 +46,14 @@ func ClientNeed(code int) Need {
 // Request checks the names in a request of producers or consumers. args is its header or parsed body; payload is the body
 // of a send. A record that the request names by its log offset is left to the caller.
 func (c *Caller) Request(code int, args any, payload []byte) error {
+	err := c.checkRequest(code, args, payload)
+	if err != nil {
+		c.noteDenied(args)
+	}
+	return err
+}
+
+func (c *Caller) checkRequest(code int, args any, payload []byte) error {
 	action := ClientNeed(code).Action
 	switch a := args.(type) {
 	case *codec.SendMessageHeader:

@@ -49,6 +49,7 @@ type Service struct {
 
 	state   atomic.Pointer[snapshot]
 	retired retiredKeys
+	denied  denials
 	usages  sync.Map // of *Usage, by user name
 
 	mu    sync.Mutex  // serializes changes; held while files are written
@@ -88,6 +89,7 @@ func newService(o Options) *Service {
 	s := &Service{o: o, Audit: &Audit{clock: o.Clock, log: o.Log.With("part", "audit").Handler(), denied: o.Denied}}
 	s.o.Log = o.Log.With("part", "access")
 	s.state.Store(&snapshot{})
+	s.denied.attempts, s.denied.users = map[subscriber][]attempt{}, map[string]int{}
 	return s
 }
 
@@ -125,6 +127,7 @@ func (s *Service) Start(g interface{ Every(time.Duration, func()) }) {
 	if s.enforced {
 		g.Every(time.Second, s.Audit.refill)
 		g.Every(time.Minute, s.forgetUsages)
+		g.Every(time.Minute, s.expireDenials)
 	}
 }
 

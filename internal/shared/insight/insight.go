@@ -46,6 +46,19 @@ type MemberCheck struct {
 	Checked bool `json:"checked"`
 	// SharedIDs has an address for each consumer, by the client id that they share.
 	SharedIDs map[string][]string `json:"sharedIds,omitempty"`
+	Denials   []Denial            `json:"denials,omitempty"`
+}
+
+// Denial is a user that may not consume in a group, and is a member or has just tried to.
+type Denial struct {
+	// User is "" if the broker does not know it, or if the caller may not read the audit log.
+	User string `json:"user,omitempty"`
+	// Resource is that to which it lacks the right Sub, or "" if its credentials are not valid.
+	Resource string `json:"resource,omitempty"`
+	// Topics are some of the broker's readable topics that it is kept from.
+	Topics []string `json:"topics,omitempty"`
+	// Member says that a member on this broker has that user.
+	Member bool `json:"member,omitempty"`
 }
 
 // RunningProtocol is a property of a consumer's report. It is GRPC if a proxy has written the report for a gRPC client.

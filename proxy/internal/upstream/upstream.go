@@ -77,6 +77,9 @@ func New(o Options) (*Cluster, error) {
 	}
 	c.start()
 	c.Access.Start(c)
+	if c.Access.Enforced() {
+		c.Every(attemptInterval, c.relayAttempts)
+	}
 	return c, nil
 }
 

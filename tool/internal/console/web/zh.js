@@ -378,6 +378,15 @@ export default {
   'No consumer is connected': '没有在线的消费者',
   "Start a consumer, or delete the group if it is no longer needed. If one is running, look for 'access denied' in the logs of the proxies and brokers.":
     '请启动消费者；如不再需要，可删除该消费组。如果消费者正在运行，请在 Proxy 和 Broker 的日志中查找“access denied”。',
+  'Access control denies a consumer': '访问控制拒绝了消费者',
+  "Grant the right with 'skylark admin policy set USER RESOURCE Sub,Get', and check that no entry denies it or limits it to other addresses. If that user should not consume here, stop its consumer.":
+    '请用“skylark admin policy set USER RESOURCE Sub,Get”授予权限，并确认没有条目拒绝该权限或将其限定于其他地址。如果该用户不应在此消费，请停止它的消费者。',
+  "The user is missing or disabled there, or has another password. Restore it, or correct the consumer's credentials.":
+    '该用户在这些 Broker 上不存在、已禁用或密码不同。请恢复该用户，或更正消费者的凭据。',
+  'user {0} lacks the right Sub to {1} on {2}': '用户 {0} 在 {2} 上没有 {1} 的 Sub 权限',
+  "a consumer's user lacks the right Sub to {0} on {1}": '某个消费者的用户在 {1} 上没有 {0} 的 Sub 权限',
+  'user {0} is not accepted on {1}': '{1} 不接受用户 {0}',
+  "a consumer's user is not accepted on {0}": '{0} 不接受某个消费者的用户',
   'The members subscribe differently': '订阅关系不一致',
   'Give all members the same topics and filters, or use separate groups. Until then messages are skipped or left.': '请让所有成员使用相同的主题和过滤条件，或拆分消费组，否则消息会被跳过或堆积。',
   'Messages were passed over while the filters differed': '过滤条件不一致期间有消息被跳过',
