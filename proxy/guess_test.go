@@ -2,7 +2,9 @@ package proxy_test
 
 import (
 	"context"
+	"fmt"
 	"slices"
+	"sync/atomic"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -210,5 +212,122 @@ func TestTransactionEndsAfterARetirement(t *testing.T) {
 			MsgID: "ID", TranStateTableOffset: half.QueueOffset, CommitOrRollback: codec.SysFlagTransactionCommit}, nil)
 		assert.NoError(t, err, settings)
 		assert.NoError(t, c.commit("T", 0), settings)
+	}
+}
+
+// oldConsumer is a push consumer of T in the group G, whose client names no broker.
+type oldConsumer struct {
+	*peer
+	s        *system
+	language codec.LanguageCode
+	holds    atomic.Value // the broker of its queue; "" if it cannot tell
+}
+
+func (s *system) oldConsumer(addr string, language codec.LanguageCode, holds string) *oldConsumer {
+	c := &oldConsumer{s: s, language: language}
+	c.holds.Store(holds)
+	c.peer = s.dial(addr, client.Options{Credentials: root, Handler: func(_ *client.Conn, req *codec.Command) *codec.Command {
+		broker := c.holds.Load().(string)
+		if broker == "" || language == codec.LanguageGo && req.Get("clientId") != "old" {
+			return codec.NewResponse(req, codec.RespSystemError, "no such consumer")
+		}
+		resp := codec.NewResponse(req, codec.RespSuccess, "")
+		resp.Body = fmt.Appendf(nil, `{"properties":{"PROP_CONSUME_TYPE":"CONSUME_PASSIVELY"},"mqTable":{
+			{"topic":"Other","brokerName":"c","queueId":0}:{},{"topic":"T","brokerName":%q,"queueId":0}:{}}}`, broker)
+		return resp
+	}})
+	return c
+}
+
+func (c *oldConsumer) call(req *codec.Command) int {
+	req.Language, req.Version = c.language, 317
+	resp, err := c.Call(c.s.Context(), c.addr, req)
+	require.NoError(c.s, err)
+	return resp.Code
+}
+
+func (c *oldConsumer) commits(at codec.QueueOffset) bool {
+	return codec.RespSuccess == c.call(protocol.NewRequest(codec.ReqUpdateConsumerOffset,
+		&codec.UpdateConsumerOffsetRequestHeader{ConsumerGroup: "G", Topic: "T", CommitOffset: at}))
+}
+
+// pull also commits.
+func (c *oldConsumer) pull(at codec.QueueOffset) int {
+	req := codec.NewRequest(codec.ReqPullMessage)
+	for key, value := range map[string]any{"consumerGroup": "G", "topic": "T", "queueId": 0, "queueOffset": at, "maxMsgNums": 1,
+		"sysFlag": codec.PullFlagCommitOffset, "commitOffset": at, "suspendTimeoutMillis": 0, "subVersion": 0} {
+		req.Set(key, fmt.Sprint(value))
+	}
+	return c.call(req)
+}
+
+func (s *system) fill(broker string, n int) {
+	for range n {
+		_, err := s.direct(broker).send(broker, "T", "")
+		require.NoError(s, err)
+	}
+	s.awaitStored(broker, codec.QueueOffset(n))
+}
+
+// Neither the proxy nor the name server has heard of the broker b.
+func TestOffsetFromAnEarlierConnectionReachesNoOtherBroker(t *testing.T) {
+	t.Parallel()
+	s := newSystem(t, "")
+	s.fill("a", 3)
+	addr := s.addProxy("").RemotingAddr()
+	c := s.oldConsumer(addr, codec.LanguageJava, "b")
+	_, err := c.send("", "T", "") // the event loop can relay what follows
+	require.NoError(t, err)
+	require.NoError(t, c.join("old"))
+	assert.False(t, c.commits(2))
+	assert.Equal(t, codec.RespServiceNotAvailable, c.pull(2))
+
+	late := s.oldConsumer(addr, codec.LanguageJava, "a")
+	assert.False(t, late.commits(2), "it may have given up the queue of b just after this commit")
+	late = s.oldConsumer(addr, codec.LanguageJava, "a")
+	assert.Equal(t, codec.RespPullNotFound, late.pull(2), "it pulls again at once")
+	require.Zero(t, s.offsetAt("a", "T"))
+	assert.True(t, late.commits(1))
+
+	c.holds.Store("a")
+	s.eventually(func() bool { return c.pull(2) == codec.RespSuccess })
+	assert.EqualValues(t, 2, s.offsetAt("a", "T"))
+	assert.True(t, s.oldConsumer(addr, codec.LanguageJava, "").commits(3), "a tool has no queues")
+	assert.True(t, s.oldConsumer(addr, codec.LanguageGo, "a").commits(3), "the name server knows of no second broker")
+}
+
+// The Go client answers no question before its heartbeat has brought its id.
+func TestGoConsumerCommitsOnlyAfterItHasNamedItsQueues(t *testing.T) {
+	t.Parallel()
+	s := newSystem(t, enforcing)
+	s.addAndRetire("T")
+	s.fill("a", 3)
+	for _, settings := range []string{enforcing, ""} {
+		addr := s.addProxy(settings).RemotingAddr()
+		before := s.offsetAt("a", "T")
+		c := s.oldConsumer(addr, codec.LanguageGo, "a")
+		assert.False(t, c.commits(2))
+		assert.Equal(t, codec.RespServiceNotAvailable, c.pull(2))
+		require.Equal(t, before, s.offsetAt("a", "T"))
+		require.NoError(t, c.join("old"))
+		s.eventually(func() bool { return c.commits(1) })
+	}
+}
+
+func TestProxyWithoutAnAccountKeepsSendsInOrder(t *testing.T) {
+	t.Parallel()
+	s := newSystem(t, enforcing)
+	s.addBroker("b", enforcing)
+	s.addTopic("a", "OnlyA", "FIFO")
+	s.addTopic("a", "F", "FIFO")
+	s.addTopic("b", "F", "FIFO")
+	s.stopBroker("b")
+	s.eventually(func() bool { return s.admin.writeQueues("F") == "a" })
+	c := s.dial(s.addProxy("").RemotingAddr(), client.Options{Credentials: root})
+	_, err := c.send("", "F", codec.PropShardingKey+"\x01k\x02")
+	assert.ErrorContains(t, err, "wipeWritePerm -b b")
+	for _, topic := range []string{"OnlyA", "New"} {
+		_, err = c.send("", topic, codec.PropShardingKey+"\x01k\x02")
+		assert.NoError(t, err, topic)
 	}
 }

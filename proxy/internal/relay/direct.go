@@ -53,7 +53,9 @@ func (s *session) relayDirectly(r *request, t *turn, of *rpc.Turn) bool {
 	}
 	broker, _ := r.destination()
 	if broker == "" {
-		broker = s.cluster.SoleBroker()
+		if broker = s.cluster.SoleBroker(); !s.mayPass(r, broker) {
+			return false
+		}
 	}
 	if s.ends.before(r, broker, false) != nil {
 		return false

@@ -25,12 +25,20 @@ func (s *session) forward(r *request) {
 	if isLogical(broker) {
 		broker, err = s.leader(r, topic)
 	} else if broker == "" {
-		broker, err = s.infer(r, topic)
+		if broker, err = s.infer(r, topic); broker != "" && !s.mayPass(r, broker) {
+			s.held.queue.add(func() { s.passIfHeld(r, broker) })
+			return
+		}
 	}
 	if err != nil {
 		r.finish(nil, err)
 		return
 	}
+	s.pass(r, broker)
+}
+
+// pass is forward once the broker is settled. Without one it searches.
+func (s *session) pass(r *request, broker string) {
 	if r.askedOn = s.ends.before(r, broker, true); r.askedOn != nil {
 		s.relay(r, broker, r.finish)
 		return
@@ -95,12 +103,12 @@ func (s *session) sourceOf(h *codec.ConsumerSendMsgBackRequestHeader) string {
 // suitsAnyBroker reports whether a request does no harm at another broker than the one that the client means.
 func (s *session) suitsAnyBroker(r *request, topic string) bool {
 	if protocol.Is(r.cmd.Code, protocol.Send) {
-		kind, err := s.cluster.MessageType(s.ctx, topic)
+		ordered, err := s.cluster.MayBeFIFO(s.ctx, topic)
 		if upstream.Code(err) == codec.RespTopicNotExist { // a broker may create it, unless one that is down has it
 			_, err = s.cluster.OnlyHolder(s.ctx, topic)
 			return upstream.Code(err) == codec.RespTopicNotExist
 		}
-		return err == nil && kind != "FIFO"
+		return err == nil && !ordered
 	}
 	if r.cmd.Code == codec.ReqEndTransaction {
 		// A search without rights would end no transaction at all. The broker compares the transaction's id.

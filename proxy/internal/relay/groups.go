@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -47,6 +48,9 @@ func (s *session) register(r *request, at time.Time) {
 // subscriptions out, and the heartbeat can be repeated to a new master.
 func (s *session) heartbeat(r *request) {
 	s.ends.noteGroups(r.args.(*body.HeartbeatData))
+	if id := r.args.(*body.HeartbeatData).ClientID; len(id) <= maxClientIDBytes {
+		s.held.clientID.Store(new(strings.Clone(id)))
+	}
 	s.groups.add(func() {
 		var err error
 		s.registrant.Store(r.caller)

@@ -24,7 +24,7 @@ func (t ticket) answered(broker string, resp *codec.Command, err error) {
 	}
 	go func() {
 		if s := t.session; s.cluster.AwaitSuccessor(s.ctx, broker, started.Add(t.sent), upstream.PollWait) {
-			t.finish(t.noMessages(), nil)
+			t.finish(t.noMessages("the broker has a new master"), nil)
 		} else {
 			t.finish(resp, err)
 		}
@@ -32,8 +32,8 @@ func (t ticket) answered(broker string, resp *codec.Command, err error) {
 }
 
 // noMessages returns the response to a poll that has found nothing, which leaves the consumer where it is.
-func (t ticket) noMessages() *codec.Command {
-	resp := t.reply.Response(codec.RespPollingTimeout, "the broker has a new master")
+func (t ticket) noMessages(remark string) *codec.Command {
+	resp := t.reply.Response(codec.RespPollingTimeout, remark)
 	switch {
 	case protocol.Is(t.reply.Code, protocol.Pull):
 		resp.Code = codec.RespPullNotFound

@@ -35,6 +35,7 @@ type request struct {
 	args any // the result of rule.parse
 	// askedOn is the link of the query for the end that a pull follows, or nil.
 	askedOn *link
+	arrived time.Duration // by uptime
 }
 
 // admit reports whether the memory budget has room for a request.

@@ -107,9 +107,9 @@ func (p processor) ProcessOnLoop(r *rpc.Request) bool {
 		r.ReplyError(codec.RetryCode(r.Cmd), "[OVERLOAD]the proxy's buffers have reached connectionBufferMaxBytes")
 		return true
 	}
-	if t := turnOf(r); !s.relayDirectly(&request{ticket: admitted, cmd: r.Cmd}, t, r.Turn()) {
+	if t := turnOf(r); !s.relayDirectly(&request{ticket: admitted, cmd: r.Cmd, arrived: t.now}, t, r.Turn()) {
 		t.link = nil
-		req := &request{ticket: admitted, cmd: r.Cmd.Clone()}
+		req := &request{ticket: admitted, cmd: r.Cmd.Clone(), arrived: t.now}
 		s.intake.add(func() { s.serve(req) })
 	}
 	return true

@@ -35,6 +35,7 @@ type session struct {
 	users     access.Connection
 	routed    linger.Conn
 	ends      endQueries
+	held      holdings
 
 	// The event loop keeps these to save allocations.
 	lastCaller *access.Caller

@@ -16,13 +16,14 @@ import (
 // Some clients name no broker, and all brokers have the proxy's address. An offset that is meant for one broker would skip
 // messages at another. So the proxy infers a broker only if the client can mean no other, not even one that is down.
 
-// routeGrace is how long clients may use a broker that has left a topic's route. They ask for routes every 30 s, and commit
+// RouteGrace is how long clients may use a broker that has left a topic's route. They ask for routes every 30 s, and commit
 // a queue's offset in the next rebalance.
-const routeGrace = 2 * time.Minute
+const RouteGrace = 2 * time.Minute
 
 // sightings is the brokers that clients may know.
 type sightings struct {
 	asked   atomic.Bool // the name servers have told which brokers they remember
+	listed  atomic.Bool // they have named one, which RocketMQ's never do
 	several atomic.Bool // there has been another name than first
 
 	mu      sync.Mutex
@@ -50,6 +51,7 @@ func (c *Cluster) noteBrokers(d directory) {
 	if len(d) == 1 && !s.several.Load() && !s.asked.Load() {
 		all, err := c.loadShares(codec.AutoCreateTopicKey) // those of any topic name all brokers
 		s.noteRemembered(all)
+		s.listed.Store(len(all) > 0)
 		s.asked.Store(err == nil)
 	}
 }
@@ -118,6 +120,12 @@ func (c *Cluster) SoleBroker() string {
 	return ""
 }
 
+// RemembersOneBroker reports whether there is a SoleBroker, and the name servers would remember another.
+func (c *Cluster) RemembersOneBroker() bool { return c.SoleBroker() != "" && c.sightings.listed.Load() }
+
+// SameBroker reports whether two names are equal, or those of a mirror's source and target.
+func (c *Cluster) SameBroker(a, b string) bool { return c.ownName(a) == c.ownName(b) }
+
 // OnlyHolder returns the broker of a topic, or "" if its route has several. It returns an error if clients may still
 // mean a broker that has left the route, and TOPIC_NOT_EXIST if no broker is known to have the topic.
 func (c *Cluster) OnlyHolder(ctx context.Context, topic string) (string, error) {
@@ -140,8 +148,7 @@ func (c *Cluster) OnlyHolder(ctx context.Context, topic string) (string, error) 
 	defer c.sightings.mu.Unlock()
 	holders := c.sightings.byTopic[topic]
 	for _, name := range slices.Sorted(maps.Keys(holders)) {
-		if missed := holders[name]; c.ownName(name) != c.ownName(r.names[0]) &&
-			(missed.IsZero() || time.Since(missed) < routeGrace) {
+		if missed := holders[name]; !c.SameBroker(name, r.names[0]) && (missed.IsZero() || time.Since(missed) < RouteGrace) {
 			return "", mayBeMeantFor(name)
 		}
 	}

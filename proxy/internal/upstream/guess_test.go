@@ -23,13 +23,13 @@ func TestBrokerThatHasLeftARouteStillCounts(t *testing.T) {
 		play(t, name, func(t *testing.T, s *scene) {
 			if s.set(ns3, c.nameServer); c.routed {
 				s.NoteRouted(t.Context(), "T", "b")
-				elapse(2 * routeGrace) // it keeps that route while the topic has none
+				elapse(2 * RouteGrace) // it keeps that route while the topic has none
 			}
 			for _, want := range []string{c.first, c.first, c.later} {
 				broker, err := s.OnlyHolder(t.Context(), "T")
 				require.Equal(t, want, broker)
 				require.Equal(t, want == "", err != nil)
-				elapse(routeGrace * 2 / 3)
+				elapse(RouteGrace * 2 / 3)
 			}
 			require.Equal(t, c.nameServer == java, s.SoleBroker() == "a")
 		})
@@ -40,6 +40,7 @@ func TestBrokerThatHasLeftARouteStillCounts(t *testing.T) {
 func TestProxyRemembersThatThereWasASecondBroker(t *testing.T) {
 	play(t, "", func(t *testing.T, s *scene) {
 		require.Equal(t, "a", s.SoleBroker())
+		require.False(t, s.RemembersOneBroker())
 		s.noteBrokers(directory{"a": {}, "b": {}})
 		elapse(2 * unlistedGrace)
 		require.Equal(t, "a", s.OnlyBroker())

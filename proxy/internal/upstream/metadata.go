@@ -39,6 +39,12 @@ func (c *Cluster) MessageType(ctx context.Context, topic string) (string, error)
 	return kind.messageType, Refusal(err)
 }
 
+// MayBeFIFO reports whether a topic has the type FIFO, or one that the proxy may not read.
+func (c *Cluster) MayBeFIFO(ctx context.Context, topic string) (bool, error) {
+	kind, err := c.types.getTimely(ctx, topic)
+	return kind.messageType == "FIFO" || kind.denied, Refusal(err)
+}
+
 // CachedMessageType is MessageType without a wait.
 func (c *Cluster) CachedMessageType(topic string) (_ string, known bool) {
 	kind, err := c.types.get(noWait, topic)
@@ -49,6 +55,7 @@ func (c *Cluster) CachedMessageType(topic string) (_ string, known bool) {
 type topicKind struct {
 	messageType string
 	traced      bool
+	denied      bool // the brokers do not show them to the proxy
 }
 
 // noWait has ended, so that a cache only begins to load what it lacks.
@@ -210,18 +217,18 @@ func (c *Cluster) loadType(topic string) (topicKind, error) {
 		} else if err != nil {
 			return topicKind{}, unanswered, err
 		}
-		if kind := (topicKind{t.Attributes["message.type"], msgtrace.Enabled(t.Attributes)}); kind != (topicKind{}) {
+		if kind := (topicKind{t.Attributes["message.type"], msgtrace.Enabled(t.Attributes), false}); kind != (topicKind{}) {
 			return kind, final, nil
 		}
 		return topicKind{}, tentative, nil
 	})
 	switch code := Code(err); {
-	case err != nil && c.types.has(topic) && c.types.last(topic) != topicKind{}:
+	case err != nil && c.types.has(topic) && c.types.last(topic) != topicKind{} && !c.types.last(topic).denied:
 		return topicKind{}, err // the attributes may be those of the broker that has failed
 	case w > lacking:
 		return kind, nil
 	case !c.Access.Enforced() && (code == codec.RespNoPermission || code == codec.RespSystemError):
-		return topicKind{}, nil // the brokers check signatures, and the proxy only passes them on
+		return topicKind{denied: true}, nil // the brokers check signatures, and the proxy only passes them on
 	case err == nil:
 		return topicKind{}, missing{Refusal(absent)}
 	}
