@@ -143,7 +143,7 @@ func (svc *Service) noteAsked(topicCame, returned bool) {
 	var done []string
 	for name, p := range svc.peers {
 		if p.up && !p.behind && p.early == 0 && !a.awaits(p) && !svc.topicAwaits(name) {
-			done = append(done, name)
+			done, svc.answered[name] = append(done, name), true
 		}
 	}
 	if !svc.o.Self.IsSlave() {

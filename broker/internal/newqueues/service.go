@@ -12,6 +12,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"skylark/broker/group"
@@ -64,21 +65,26 @@ type Service struct {
 	o    Options
 	wake chan struct{}
 
+	unanswered atomic.Pointer[unanswered] // never nil
+
 	mu          sync.Mutex
 	changed     map[string]bool // since the last round
 	absentSince int64           // ms, if Returned was called since the last round
 
 	// Only Run uses the rest. A new master starts them afresh, and so asks again.
-	open    map[string][]string // by topic with an open question: the brokers that have yet to answer, or nil for all
-	peers   map[string]*peer    // by broker name
-	absence *absence            // the last one, for newFor after it
-	failing bool
+	open     map[string][]string // by topic with an open question: the brokers that have yet to answer, or nil for all
+	peers    map[string]*peer    // by broker name
+	absence  *absence            // the last one, for newFor after it
+	answered map[string]bool     // the brokers that have had no question left at some time since then
+	failing  bool
 }
 
 // New returns a Service, which does nothing until Run.
 func New(o Options) *Service {
-	return &Service{o: o, wake: make(chan struct{}, 1), changed: map[string]bool{}, open: map[string][]string{},
-		peers: map[string]*peer{}}
+	svc := &Service{o: o, wake: make(chan struct{}, 1), changed: map[string]bool{}, open: map[string][]string{},
+		peers: map[string]*peer{}, answered: map[string]bool{}}
+	svc.unanswered.Store(new(unanswered))
+	return svc
 }
 
 // Changed is told of topics that were created or changed. It does not wait.
@@ -115,7 +121,9 @@ func (svc *Service) round(periodic bool) {
 	if svc.o.Self.IsSlave() || svc.o.Self.CheckTables() != nil || len(svc.o.Registrar.Servers()) == 0 {
 		clear(svc.open)
 		clear(svc.peers)
+		clear(svc.answered)
 		svc.absence = nil
+		svc.unanswered.Store(new(unanswered))
 		svc.stopAwaitingEveryone()
 		return
 	}
@@ -132,12 +140,16 @@ func (svc *Service) round(periodic bool) {
 	}
 	var failure error
 	// Also between the ticks, because a broker that the routes lack now may be back before the next.
-	if periodic || absentSince != 0 || len(changed) > 0 {
+	checks := periodic || absentSince != 0 || len(changed) > 0
+	if checks {
 		failure = svc.checkBrokers(svc.absence != nil && (periodic || absentSince != 0))
 	}
 	failure = cmp.Or(svc.askAbout(due), failure)
 	failure = cmp.Or(failure, svc.askForEarly(len(changed) > 0, periodic))
 	svc.noteAsked(len(changed) > 0, absentSince != 0)
+	if checks {
+		_ = svc.noteUnanswered(changed) // the next tick tries again
+	}
 	if failure != nil && !svc.failing && svc.o.Registrar.Context().Err() == nil {
 		svc.o.Log.Warn("the consumer groups on other brokers are not known yet; "+
 			"a group without offsets may start at the end here until they are", "error", failure)

@@ -12,6 +12,7 @@ import (
 	"skylark/internal/hedge"
 	"skylark/internal/networks"
 	"skylark/internal/protocol"
+	"skylark/internal/shared/liveness"
 )
 
 // QueryTimeout bounds a query to another server.
@@ -55,6 +56,20 @@ func (r *Registrar) TopicsOf(cluster string) ([]string, error) {
 		return nil, err
 	}
 	return list.TopicList, nil
+}
+
+// Shares returns what each broker name has of a topic, even one that is down. It is nil if the name server remembers none.
+func (r *Registrar) Shares(topicName string) (map[string]liveness.Share, error) {
+	ctx, cancel := context.WithTimeout(r.ctx, QueryTimeout)
+	defer cancel()
+	addrs := r.servers.Addrs()
+	shares, failures := hedge.First(ctx, addrs, func(ctx context.Context, addr string) (map[string]liveness.Share, error) {
+		return liveness.DecodeShares(r.client.Do(ctx, addr, liveness.SharesRequest(topicName)))
+	})
+	if len(failures) == len(addrs) {
+		return nil, cmp.Or(errors.Join(failures...), ErrNoRoute)
+	}
+	return shares, nil
 }
 
 // query asks the name servers until one responds with a body of type B.

@@ -351,6 +351,7 @@ func TestRestartOwesNothingOfAHiddenQueue(t *testing.T) {
 func TestNewGroupStartsAtTheEndRightAfterTheOnlyBrokerReturns(t *testing.T) {
 	withOldTopic(t, func(f *fleet) {
 		f.a.HangUpAndStop()
+		f.giveUpA()
 		f.b = f.b.Restart()
 		Elapse(time.Second)
 		f.b.SendN("T", 0, 3)

@@ -1,0 +1,89 @@
+package operations_test
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	. "skylark/broker/internal/brokertest"
+	"skylark/codec"
+	"skylark/internal/ops"
+)
+
+// In these tests, broker-a is still down when a group that only it knows comes to broker-b.
+
+// restartHoursLater outlasts every time for which broker-b would take a topic or its own return for recent.
+func (f *fleet) restartHoursLater() {
+	f.b.HangUpAndStop()
+	Elapse(5 * time.Hour)
+	f.b = Start(f, f.b.Setup)
+	Elapse(time.Minute)
+}
+
+// giveUpA tells the name server that broker-a, which is down, will not return.
+func (f *fleet) giveUpA() {
+	synctest.Wait()
+	_, err := f.target.Client.Do(f.Context(), f.target.NameServers[0],
+		ops.Request(codec.ReqWipeWritePermOfBroker, &codec.BrokerNameRequestHeader{BrokerName: "broker-a"}))
+	require.NoError(f, err)
+}
+
+func requireAllSinceTheOutage(f *fleet) {
+	require.Equal(f, []string{"m0", "m1", "m2"}, beginPulling(f, "pulls", 0, true))
+	require.Equal(f, []string{"m0", "m1", "m2"}, beginPopping(f, "pops", 0))
+}
+
+func TestGroupOfABrokerThatIsStillDownMissesNothing(t *testing.T) {
+	for name, wait := range map[string]func(*fleet){
+		"a minute later": func(*fleet) { Elapse(time.Minute) },
+		"hours later":    (*fleet).restartHoursLater,
+	} {
+		t.Run("of a topic that has spread, "+name, func(t *testing.T) {
+			twoBrokers(t, "initPopOffsetByCheckMsgInMem=false\n", func(f *fleet) {
+				f.beginOnA("pulls", "pops")
+				f.a.HangUpAndStop()
+				f.b.CreateTopic("T", 2, 6)
+				f.b.SendN("T", 0, 3)
+				Elapse(time.Second)
+				wait(f)
+				requireAllSinceTheOutage(f)
+			})
+		})
+		t.Run("of a broker that was away, "+name, func(t *testing.T) {
+			withOldTopic(t, func(f *fleet) {
+				absences["restart"](f, func() { f.beginOnA("pulls", "pops"); f.a.HangUpAndStop() })
+				f.b.SendN("T", 0, 3)
+				Elapse(time.Second)
+				wait(f)
+				requireAllSinceTheOutage(f)
+			})
+		})
+	}
+}
+
+func TestNewGroupStartsAtTheEndUnlessABrokerThatIsDownMayKnowIt(t *testing.T) {
+	away := func(f *fleet) { absences["restart"](f, f.a.HangUpAndStop); Elapse(time.Minute) }
+	for name, outage := range map[string]func(*fleet){
+		"it has missed no question":        func(f *fleet) { f.a.HangUpAndStop() },
+		"it has missed only another topic": func(f *fleet) { f.a.HangUpAndStop(); f.b.CreateTopic("Other", 1, 6) },
+		"it lacks the topic": func(f *fleet) {
+			f.a.RemoveTopic("T")
+			f.a = f.a.Restart() // the name server drops the topic when a master registers anew
+			Elapse(time.Minute)
+			away(f)
+		},
+		"it has returned":     func(f *fleet) { away(f); f.a = Start(f, f.a.Setup) },
+		"it is gone for good": func(f *fleet) { away(f); f.giveUpA() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			withOldTopic(t, func(f *fleet) {
+				outage(f)
+				f.b.SendN("T", 0, 3)
+				Elapse(time.Minute)
+				require.Empty(f, beginPulling(f, "new", 0, true))
+			})
+		})
+	}
+}
