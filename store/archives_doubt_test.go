@@ -128,3 +128,26 @@ func TestNoRecordHasExpiredWhoseQueueIsNotNumberedYet(t *testing.T) {
 		s.requireFindError(at, nil)
 	})
 }
+
+// A consumer that has read the record at the former master sends its original log offset back.
+func TestNoRecordHasExpiredThatWasImportedUnderAnotherOffset(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		master := openArchived(t, vfs.NewMem(), "/s", compacting)
+		at := master.archiveSome()
+		s := pulledAndCompacted(master, func(at int64) ([]byte, int64, error) {
+			var res GetResult
+			master.Get(&GetRequest{Topic: "T", Offset: QueueOffset(at), MaxMsgs: 32, AllowCold: true}, &res)
+			return res.Messages.AppendTo(nil), int64(res.NextOffset), nil
+		})
+		s.requireDoubt(at)
+		require.NoError(t, s.Lead())
+		later := s.set("Other", "k", "v").PhyOffset
+		s.fill("Other", "m", 60)
+		require.True(t, s.expire())
+		s.requireDoubt(at)
+		s.requireFindError(later, ErrNotFound)
+		require.NoError(t, s.DeleteTopic("T"))
+		s.wait(time.Minute)
+		s.requireFindError(at, ErrNotFound)
+	})
+}

@@ -13,8 +13,9 @@ import (
 const partsAhead = 3
 
 var (
-	errLoading = errors.New("store: the archive is not loaded yet")
-	errFilling = errors.New("store: the archive is still being copied from another replica")
+	errLoading  = errors.New("store: the archive is not loaded yet")
+	errFilling  = errors.New("store: the archive is still being copied from another replica")
+	errImported = errors.New("store: the archive may have imported the message under another log offset")
 )
 
 // incomplete returns an error if the catalog may lack messages of a topic.

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"sync"
 
@@ -222,6 +223,7 @@ func (a *Archive) MayLackRecord(phyOffset int64) error {
 			return lossError(sp.segment, "missing")
 		}
 	}
+	importedLater := func(sp span) bool { return sp.count > 0 && sp.firstPhy == sp.endPhy && phyOffset < sp.firstPhy }
 	err := a.backfill.LacksTier()
 	for k := range a.unproven.queues.Range {
 		err = cmp.Or(err, a.awaitedProof(k.(base.QueueKey)))
@@ -229,6 +231,9 @@ func (a *Archive) MayLackRecord(phyOffset int64) error {
 	for _, k := range a.catalog.keys() {
 		if err == nil && a.local.Queues.Lookup(k.Topic, k.QueueID) == nil { // RecordAt passes over its segments
 			err = a.Unnumbered(k)
+		}
+		if err == nil && slices.ContainsFunc(a.catalog.spans(k, math.MaxInt64), importedLater) {
+			err = errImported
 		}
 	}
 	return err
