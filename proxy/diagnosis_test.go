@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"skylark/client"
@@ -145,6 +146,20 @@ func TestDiagnosisNamesARightThatWasNeverGranted(t *testing.T) {
 	s.setRight("a", "shop", "Group:* Sub Allow")
 	require.Equal(t, "no-consumer", s.diagnose(root, "G"))
 	require.Contains(t, s.diagnose(root, "route"), "does not exist")
+}
+
+// A new group's client gets no route at all without the right to its topic, and so never names both in one request.
+func TestDiagnosisNamesTheTopicWhoseRouteANewGroupIsDenied(t *testing.T) {
+	t.Parallel()
+	s := newSystem(t, enforcing)
+	c := s.dial(s.addProxy(enforcing).RemotingAddr(), client.Options{Credentials: s.addUser("a", "shop", "Group:G Sub")})
+	for _, topic := range []string{"T", "%RETRY%other", "%RETRY%G"} {
+		_, err := c.ask(codec.ReqGetRouteInfoByTopic, &codec.GetRouteInfoRequestHeader{Topic: topic}, nil)
+		require.Error(t, err)
+	}
+	require.EventuallyWithT(t, func(t *assert.CollectT) {
+		require.Equal(t, "access-denied user shop lacks the right Sub to Topic:T on a\nno-consumer", s.diagnose(root, "G"))
+	}, waitLimit, tick)
 }
 
 func TestDiagnosisNamesTheBrokerThatDeniesAGroup(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 	. "skylark/broker/internal/brokertest"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/shared/insight"
 )
 
 // Java's client before 5.0 takes any error code for "no offset", and asks for the end, which needs no right to the group.
@@ -29,6 +30,25 @@ func TestOldJavaConsumerKeepsItsOffsetWhileItsGroupIsDenied(t *testing.T) {
 		answer := u.Do(query)
 		require.Equal(t, codec.RespSuccess, answer.Code, "the client would skip to the end")
 		require.Regexp(t, "^unknown: .*no permission", answer.Get("offset"))
+	})
+}
+
+func TestMemberCheckHasFewDenialsAndOnlyRecentOnes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := VirtualBroker(t, ACLConf)
+		u := b.AddUser("u", "Group:g Sub")
+		for i := range 100 {
+			Forbidden(t, u.Do(PullRequest("g", fmt.Sprint("T", i), 0, 0, 0)))
+		}
+		denials := func() []insight.Denial {
+			var check insight.MemberCheck
+			b.MustCall(codec.ReqInspectGroup, &insight.GroupHeader{Group: "g", Members: new(true)}, &check)
+			return check.Denials
+		}
+		Elapse(59 * time.Second)
+		require.Len(t, denials(), 16)
+		Elapse(2 * time.Second)
+		require.Empty(t, denials())
 	})
 }
 

@@ -75,6 +75,9 @@ func (c *Caller) noteDenied(args any) {
 	}
 }
 
+// NoteAttempt remembers that the caller was kept from consuming a topic, which may be "", in a group.
+func (c *Caller) NoteAttempt(group, topic string) { c.noteAttempt(group, topic, false) }
+
 // noteAttempt keeps no argument.
 func (c *Caller) noteAttempt(group, topic string, begins bool) {
 	if len(group) > codec.MaxRetryTopicLength || topic != "" && codec.ValidateTopic(strings.Clone(topic)) != nil {

@@ -63,7 +63,7 @@ func (p *Principal) Consume(topic, group string) error {
 		err = p.caller.Consume(topic, group)
 	}
 	if err != nil {
-		p.caller.noteAttempt(group, topic, false)
+		p.caller.NoteAttempt(group, topic)
 	}
 	return p.Record(err)
 }

@@ -2,6 +2,7 @@ package relay
 
 import (
 	"cmp"
+	"strings"
 
 	"skylark/codec"
 	"skylark/codec/body"
@@ -28,6 +29,10 @@ func (s *session) authorize(r *request) (err error) {
 		return nil
 	}
 	if err := r.caller.Request(r.cmd.Code, r.args, r.cmd.Body); err != nil {
+		if h, ok := r.args.(*codec.GetRouteInfoRequestHeader); ok && codec.ValidateTopic(h.Topic) == nil &&
+			!codec.IsRetryTopic(h.Topic) {
+			s.deniedRoute.Store(new(strings.Clone(h.Topic)))
+		}
 		return s.audit(r, err)
 	}
 	if h := r.retry(); h != nil {
@@ -38,6 +43,15 @@ func (s *session) authorize(r *request) (err error) {
 		r.cmd.Body, err = body.Encode(r.args)
 	}
 	return err
+}
+
+// noteMissingRoute recognizes a new group's consumer that is denied its topic. It gets no route at all, so it sends no
+// heartbeat that would name both.
+func (s *session) noteMissingRoute(r *request) {
+	group, isRetry := strings.CutPrefix(r.args.(*codec.GetRouteInfoRequestHeader).Topic, codec.RetryTopicPrefix)
+	if topic := s.deniedRoute.Load(); isRetry && topic != nil && r.caller != nil && s.registrant.Load() == nil {
+		r.caller.NoteAttempt(group, *topic)
+	}
 }
 
 // keepsSignature reports whether a request reaches the brokers with the client's signature. The proxy may have no rights.

@@ -255,6 +255,8 @@ func (s *session) route(r *request) {
 		resp, err := s.cluster.AskNameServers(r.cmd)
 		if err == nil {
 			resp.Body, err = s.rewriteRoute(r, resp.Body)
+		} else if upstream.Code(err) == codec.RespTopicNotExist {
+			s.noteMissingRoute(r)
 		}
 		r.finish(resp, err)
 	})

@@ -35,7 +35,9 @@ type session struct {
 	users     access.Connection
 	routed    linger.Conn
 	ends      endQueries
-	held      holdings
+
+	deniedRoute atomic.Pointer[string] // the last topic whose route the client was denied
+	held        holdings
 
 	// The event loop keeps these to save allocations.
 	lastCaller *access.Caller
