@@ -40,7 +40,7 @@ func (m *RouteInfoManager) WipeWritePerm(brokerName string) int {
 	defer m.mu.Unlock()
 	b := m.brokerAddrTable[brokerName]
 	if b == nil {
-		return m.forgetPlacement(brokerName)
+		return m.forgetQueues(brokerName)
 	}
 	if len(m.drains) >= len(m.brokerAddrTable)+maxAbsentDrains {
 		maps.DeleteFunc(m.drains, func(name string, _ *drain) bool { return m.brokerAddrTable[name] == nil })

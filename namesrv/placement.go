@@ -105,20 +105,23 @@ func (m *RouteInfoManager) expirePlacements(now time.Time, eff *Effects) {
 		case now.Sub(p.absentSince) >= maxAbsence:
 			eff.note(slog.LevelWarn, "a broker name is forgotten, and its message groups move", "broker", name, "absent", maxAbsence)
 			m.setReferral(name, nil)
-			m.forgetPlacement(name)
+			delete(m.placements, name)
+			m.unsaved.Store(true)
 		}
 	}
 }
 
-// forgetPlacement returns how many topics it had.
-func (m *RouteInfoManager) forgetPlacement(name string) int {
+// forgetQueues returns how many topics a broker name had. It keeps the name, which tells proxies that consumers may still
+// have its offsets.
+func (m *RouteInfoManager) forgetQueues(name string) int {
 	p := m.placements[name]
 	if p == nil {
 		return 0
 	}
-	delete(m.placements, name)
+	n := len(p.Queues)
+	clear(p.Queues)
 	m.unsaved.Store(true)
-	return len(p.Queues)
+	return n
 }
 
 // shares returns what each known broker name has of a topic.

@@ -293,6 +293,7 @@ func TestOffsetFromAnEarlierConnectionReachesNoOtherBroker(t *testing.T) {
 	s.eventually(func() bool { return c.pull(2) == codec.RespSuccess })
 	assert.EqualValues(t, 2, s.offsetAt("a", "T"))
 	assert.True(t, s.oldConsumer(addr, codec.LanguageJava, "").commits(3), "a tool has no queues")
+	addr = s.addProxy("").RemotingAddr()
 	assert.True(t, s.oldConsumer(addr, codec.LanguageGo, "a").commits(3), "the name server knows of no second broker")
 }
 
@@ -330,4 +331,21 @@ func TestProxyWithoutAnAccountKeepsSendsInOrder(t *testing.T) {
 		_, err = c.send("", topic, codec.PropShardingKey+"\x01k\x02")
 		assert.NoError(t, err, topic)
 	}
+}
+
+func TestGoConsumerMayStillHoldAQueueOfAWipedBroker(t *testing.T) {
+	t.Parallel()
+	s := newSystem(t, "")
+	s.addBroker("b", "")
+	s.fill("a", 3)
+	s.stopBroker("b")
+	s.eventually(func() bool { return s.admin.writeQueues("T") == "a" })
+	_, err := s.admin.ask(codec.ReqWipeWritePermOfBroker, &codec.BrokerNameRequestHeader{BrokerName: "b"}, nil)
+	require.NoError(t, err)
+	c := s.oldConsumer(s.addProxy("").RemotingAddr(), codec.LanguageGo, "b")
+	assert.False(t, c.commits(2))
+	assert.Zero(t, s.offsetAt("a", "T"))
+	c.holds.Store("a")
+	require.NoError(t, c.join("old"))
+	s.eventually(func() bool { return c.commits(1) })
 }

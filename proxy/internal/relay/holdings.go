@@ -113,6 +113,7 @@ func (s *session) passIfHeld(r *request, broker string) {
 	group, topic, _ := positionOf(r)
 	h := s.held.of(group)
 	if h == nil || r.arrived > h.at+questionPause && h.refusal(s.cluster, topic, broker) != nil {
+		_, _ = s.cluster.Addr(s.ctx, broker) // a proxy that has just started lists the brokers
 		h = s.askHolding(r, h)
 		s.held.store(group, h)
 	}
