@@ -52,33 +52,36 @@ func (svc *Service) askTwins(group string, list []*conn.Client, done func(addrs 
 	}
 }
 
-// SharedIDs returns the addresses of the consumers that have one client id, by that id. It waits for their reports.
-func (svc *Service) SharedIDs(group string) map[string][]string {
-	members := svc.members.Get(group)
-	if members == nil {
-		return nil
-	}
+// SharedIDs calls done with the addresses of the consumers that have one client id, by that id. It does not wait.
+func (svc *Service) SharedIDs(group string, done func(map[string][]string)) {
 	byID, shared, asked := map[string][]*conn.Client{}, map[string][]string{}, 0
-	for _, cl := range members.Clients() {
-		byID[cl.ID] = append(byID[cl.ID], cl)
+	if members := svc.members.Get(group); members != nil {
+		for _, cl := range members.Clients() {
+			byID[cl.ID] = append(byID[cl.ID], cl)
+		}
 	}
-	var mu sync.Mutex
-	var answers sync.WaitGroup
 	for id, list := range byID {
 		if len(list) < 2 || asked >= maxAsked {
-			continue
+			delete(byID, id)
+		} else {
+			asked += len(list)
 		}
-		asked += len(list)
-		answers.Add(1)
+	}
+	var mu sync.Mutex
+	left := len(byID)
+	if left == 0 {
+		done(nil)
+	}
+	for id, list := range byID {
 		svc.askTwins(group, list, func(addrs []string, _ bool) {
-			defer answers.Done()
 			mu.Lock()
 			defer mu.Unlock()
 			if len(addrs) > 1 {
 				shared[id] = addrs
 			}
+			if left--; left == 0 {
+				done(shared)
+			}
 		})
 	}
-	answers.Wait() // each question has a timeout
-	return shared
 }

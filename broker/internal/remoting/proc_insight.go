@@ -48,14 +48,20 @@ func (p *insightProcessor) group(r *rpc.Request, h *insight.GroupHeader) respons
 		return standardJSON(p.manage.InspectGroup(h))
 	}
 	o := p.guard.o
-	check := insight.MemberCheck{Checked: true, SharedIDs: o.Clients.SharedIDs(h.Group),
-		Denials: o.Clients.Denials(h.Group, o.Access.Attempts(h.Group))}
+	check := insight.MemberCheck{Checked: true, Denials: o.Clients.Denials(h.Group, o.Access.Attempts(h.Group))}
 	if p.guard.caller(r).Cluster(o.Config.Broker().BrokerClusterName, reqtable.Get) != nil { // as for the audit log
 		for i := range check.Denials {
 			check.Denials[i].User = ""
 		}
 	}
-	return standardJSON(check, nil)
+	reply := r.Defer()
+	o.InFlight.Add()
+	o.Clients.SharedIDs(h.Group, func(ids map[string][]string) {
+		defer o.InFlight.Done()
+		check.SharedIDs = ids
+		standardJSON(check, nil).sendDeferred(reply)
+	})
+	return deferred
 }
 
 func (p *insightProcessor) pending(_ *rpc.Request, h *insight.PendingHeader) response {

@@ -13,6 +13,7 @@ import (
 	. "skylark/broker/internal/brokertest"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/shared/insight"
 	"skylark/internal/vfs"
 )
 
@@ -228,4 +229,27 @@ func TestUnlockDoesNotUndoTheNextLock(t *testing.T) {
 		Permitted(t, b.Do(lock.Clone()))
 		require.Empty(t, b.Lock("G", "c2", q), "round %d", i)
 	}
+}
+
+// Proxies read their users through the same pool.
+func TestSilentMembersHoldNoAdminWorker(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := VirtualBroker(t, "adminBrokerThreadPoolNums=1\n")
+		for range 2 {
+			p := b.Dial()
+			p.Serve = func(*codec.Command) *codec.Command { return nil }
+			Permitted(t, p.CallJSON(codec.ReqHeartBeat, nil, &body.HeartbeatData{ClientID: "c",
+				ConsumerDataSet: []*body.ConsumerData{{GroupName: "G", ConsumeType: body.ConsumePassively}}}))
+		}
+		tool, answer := b.Dial(), make(chan *codec.Command, 1)
+		go func() {
+			answer <- tool.Call(codec.ReqInspectGroup, &insight.GroupHeader{Group: "G", Members: new(true)}, nil)
+		}()
+		synctest.Wait()
+		began := time.Now()
+		Permitted(t, b.Call(codec.ReqGetAuditLog, nil, nil))
+		waited := time.Since(began)
+		require.Contains(t, string((<-answer).Body), "sharedIds")
+		require.Zero(t, waited)
+	})
 }
