@@ -3,6 +3,7 @@ package proxy_test
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -11,6 +12,7 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/ops"
+	"skylark/internal/shared/insight"
 	"skylark/internal/testkit/grpcclient"
 )
 
@@ -178,4 +180,68 @@ func TestDiagnosisNamesTheBrokerThatDeniesAGroup(t *testing.T) {
 	require.Equal(t, "healthy", s.diagnose(root, "G"), "b has nothing for the group")
 	s.addTopic("b", "T", "MIXED")
 	require.Equal(t, "access-denied user shop lacks the right Sub to Topic:T on b", s.diagnose(root, "G"))
+}
+
+// awaitDenial waits until the broker has heard that a group is kept from a topic.
+func (s *system) awaitDenial(group, topic string) {
+	s.eventually(func() bool {
+		resp, err := s.direct("a").ask(codec.ReqInspectGroup, &insight.GroupHeader{Group: group, Members: new(true)}, nil)
+		return err == nil && strings.Contains(string(resp.Body), `"topics":["`+topic+`"]`)
+	})
+}
+
+func TestGroupThatAProxyDeniesAtItsStartMissesNothing(t *testing.T) {
+	t.Parallel()
+	s := newSystem(t, enforcing+" initPopOffsetByCheckMsgInMem=false")
+	p, shop := s.addProxy(enforcing), s.addUser("a", "shop", "Group:route Sub")
+	c := s.dial(p.RemotingAddr(), client.Options{Credentials: shop})
+	send := func() {
+		_, err := s.direct("a").send("a", "T", "")
+		require.NoError(t, err)
+	}
+	send()
+	for _, topic := range []string{"T", "%RETRY%route"} {
+		_, err := c.ask(codec.ReqGetRouteInfoByTopic, &codec.GetRouteInfoRequestHeader{Topic: topic}, nil)
+		require.Error(t, err)
+	}
+	_, err := s.grpcClient(p, grpcclient.Options{Topic: "T", Group: "grpc", Credentials: shop}).Announce(t.Context())
+	require.Error(t, err)
+	groups := []string{"h1", "h2", "h3", "h4"} // with the two above, more than a proxy relays at a time
+	for _, group := range groups {
+		require.Error(t, c.Heartbeat(t.Context(), c.addr, subscriber(group)))
+	}
+	broadcaster := subscriber("broadcasts")
+	broadcaster.ConsumerDataSet[0].MessageModel = body.Broadcasting
+	require.Error(t, c.Heartbeat(t.Context(), c.addr, broadcaster))
+	stranger := s.dial(p.RemotingAddr(), client.Options{Credentials: s.addUser("a", "other")})
+	require.Error(t, stranger.Heartbeat(t.Context(), c.addr, subscriber("stranger")))
+	send() // before the broker hears of the denials
+	send()
+	groups = append(groups, "route", "grpc", "broadcasts", "stranger")
+	for _, group := range groups {
+		s.awaitDenial(group, "T")
+	}
+	s.setRight("a", "shop", "Group:* Sub Allow")
+	s.setRight("a", "shop", "Topic:T Sub Allow")
+	for _, group := range groups {
+		resp, err := s.direct("a").ask(codec.ReqPopMessage, &codec.PopMessageRequestHeader{ConsumerGroup: group, Topic: "T",
+			MaxMsgNums: 8, InvisibleTime: 60_000, InitMode: codec.ConsumeInitModeMax, BornTime: time.Now().UnixMilli()}, nil)
+		require.NoError(t, err)
+		if n := strings.Count(string(resp.Body), "hello"); group == "broadcasts" || group == "stranger" {
+			assert.Equal(t, 1, n, "%s starts at the last message, as any new group does", group)
+		} else {
+			assert.GreaterOrEqual(t, n, 2, group)
+		}
+	}
+}
+
+func TestDenialAtAProxyIsNoDenialAtTheBroker(t *testing.T) {
+	t.Parallel()
+	s := newSystem(t, enforcing)
+	c := s.dial(s.addProxy(enforcing).RemotingAddr(), client.Options{Credentials: s.addUser("a", "shop")})
+	require.Error(t, c.Heartbeat(t.Context(), c.addr, subscriber("G")))
+	s.awaitDenial("G", "T")
+	resp, err := s.direct("a").ask(codec.ReqGetAuditLog, struct{}{}, nil)
+	require.NoError(t, err)
+	require.NotContains(t, string(resp.Body), "no permission")
 }

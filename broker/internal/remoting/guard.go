@@ -89,6 +89,10 @@ func (g guard) identify(r *rpc.Request) (*access.Caller, error) {
 
 func (g guard) check(r *rpc.Request, row *reqtable.Row, args any) bool {
 	c, err := g.identify(r)
+	if err == nil && row.Code == codec.ReqCheckClientConfig && c.NoteRelayed(r.Cmd, args) {
+		response{}.send(r)
+		return false
+	}
 	if err == nil && !c.Unrestricted() {
 		err = g.authorize(r, c, row, args)
 	}

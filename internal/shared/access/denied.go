@@ -1,7 +1,9 @@
 package access
 
 import (
+	"cmp"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -22,6 +24,8 @@ const (
 	maxRelayed, maxRelayedPerUser = 256, 4
 	// deniedFor is how long an attempt is remembered, and stillDenied how long it counts as going on: two heartbeats.
 	deniedFor, stillDenied = time.Hour, time.Minute
+	// fieldDeniedFor marks a proxy's report of an attempt. It has the ms since attempt.began, or 0.
+	fieldDeniedFor = "skylarkDeniedFor"
 )
 
 type denials struct {
@@ -38,66 +42,97 @@ type attempt struct {
 	caller *Caller
 	began  int64 // ms, of the first request with which a clustering consumer begins, or 0
 	last   int64 // ms
+	// relayed says on a proxy that the brokers were told of the last request, and on a broker that only proxies have denied.
+	relayed bool
 }
 
 // noteDenied remembers a denied request, if it is one that every consumer keeps making.
 func (c *Caller) noteDenied(args any) {
 	switch a := args.(type) {
 	case *codec.QueryConsumerOffsetRequestHeader:
-		c.noteAttempt(a.ConsumerGroup, a.Topic, true)
+		c.NoteAttempt(a.ConsumerGroup, a.Topic, true)
 	case *codec.PopMessageRequestHeader:
-		c.noteAttempt(a.ConsumerGroup, a.Topic, true)
+		c.NoteAttempt(a.ConsumerGroup, a.Topic, true)
 	case *codec.PullMessageHeader:
-		c.noteAttempt(Borrow(a.ConsumerGroup), Borrow(a.Topic), false)
+		c.NoteAttempt(Borrow(a.ConsumerGroup), Borrow(a.Topic), false)
 	case *codec.GetRouteInfoRequestHeader: // without a route, a client sends no heartbeat
 		if group, ok := strings.CutPrefix(a.Topic, codec.RetryTopicPrefix); ok {
-			c.noteAttempt(group, "", false)
+			c.NoteAttempt(group, "", false)
 		}
-	case *body.CheckClientRequestBody:
-		if a.SubscriptionData != nil {
-			c.noteAttempt(a.Group, a.SubscriptionData.Topic, false)
-		} else {
-			c.noteAttempt(a.Group, "", false)
-		}
+	case *body.CheckClientRequestBody: // a Java consumer with an SQL filter fails at its start
+		c.NoteAttempt(a.Group, cmp.Or(a.SubscriptionData, &body.SubscriptionData{}).Topic, false)
 	case *body.HeartbeatData:
 		for _, cd := range a.ConsumerDataSet {
 			if cd == nil {
 				continue
 			} else if len(cd.SubscriptionDataSet) == 0 {
-				c.noteAttempt(cd.GroupName, "", false)
+				c.NoteAttempt(cd.GroupName, "", false)
 			}
 			for _, sub := range cd.SubscriptionDataSet {
 				if sub != nil && !codec.IsRetryTopic(sub.Topic) {
-					c.noteAttempt(cd.GroupName, sub.Topic, cd.MessageModel != body.Broadcasting)
+					c.NoteAttempt(cd.GroupName, sub.Topic, cd.MessageModel != body.Broadcasting)
 				}
 			}
 		}
 	}
 }
 
-// NoteAttempt remembers that the caller was kept from consuming a topic, which may be "", in a group.
-func (c *Caller) NoteAttempt(group, topic string) { c.noteAttempt(group, topic, false) }
+// NoteAttempt remembers that the caller was kept from consuming a topic, which may be "", in a group. begins says that a
+// clustering consumer begins with such a request. It keeps no argument.
+func (c *Caller) NoteAttempt(group, topic string, begins bool) {
+	a := attempt{last: c.svc.o.Clock.Millis()}
+	if begins {
+		a.began = a.last
+	}
+	c.remember(group, topic, a)
+}
 
-// noteAttempt keeps no argument.
-func (c *Caller) noteAttempt(group, topic string, begins bool) {
-	if len(group) > codec.MaxRetryTopicLength || topic != "" && codec.ValidateTopic(strings.Clone(topic)) != nil {
+// NoteRelayed reports whether a request is from TakeAttempts, and then remembers the attempt. It needs no check: the proxy
+// has recorded the denial, and the right may have been granted since.
+func (c *Caller) NoteRelayed(cmd *codec.Command, args any) bool {
+	check, ok := args.(*body.CheckClientRequestBody)
+	age, err := strconv.ParseInt(cmd.Get(fieldDeniedFor), 10, 64)
+	if !ok || err != nil || c == nil || !c.forwarded {
+		return false
+	}
+	a := attempt{last: c.svc.o.Clock.Millis(), relayed: true}
+	if age > 0 {
+		a.began = max(a.last-age, 1)
+	}
+	c.remember(check.Group, cmp.Or(check.SubscriptionData, &body.SubscriptionData{}).Topic, a)
+	return true
+}
+
+func (c *Caller) remember(group, topic string, a attempt) {
+	d, who := &c.svc.denied, subscriber{strings.Clone(group), strings.Clone(topic)}
+	if len(group) > codec.MaxRetryTopicLength || topic != "" && codec.ValidateTopic(who.topic) != nil {
 		return
 	}
-	d, who := &c.svc.denied, subscriber{strings.Clone(group), strings.Clone(topic)}
+	a.caller = new(*c)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	list := d.attempts[who]
-	i := slices.IndexFunc(list, func(a attempt) bool { return a.caller.name == c.name })
-	if i < 0 {
-		if d.count >= maxDenied || d.users[c.name] >= maxDeniedPerUser {
-			return
-		}
-		i, list = len(list), append(list, attempt{})
-		d.attempts[who], d.users[c.name], d.count = list, d.users[c.name]+1, d.count+1
+	if i := slices.IndexFunc(list, func(old attempt) bool { return old.caller.name == c.name }); i >= 0 {
+		a.began, a.relayed = earlier(a.began, list[i].began), a.relayed && list[i].relayed
+		list[i] = a
+	} else if d.count < maxDenied && d.users[c.name] < maxDeniedPerUser {
+		d.attempts[who], d.users[c.name], d.count = append(list, a), d.users[c.name]+1, d.count+1
 	}
-	a := &list[i]
-	if a.caller, a.last = new(*c), c.svc.o.Clock.Millis(); begins && a.began == 0 {
-		a.began = a.last
+}
+
+// earlier takes 0 for no time.
+func earlier(a, b int64) int64 { return min(cmp.Or(a, b), cmp.Or(b, a)) }
+
+// all visits every attempt, in random order.
+func (d *denials) all(yield func(subscriber, *attempt) bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for who, list := range d.attempts {
+		for i := range list {
+			if !yield(who, &list[i]) {
+				return
+			}
+		}
 	}
 }
 
@@ -132,13 +167,15 @@ func (s *Service) ForgetDenials(group string) {
 	s.denied.sweep(func(who subscriber, _ attempt) bool { return who.group == group })
 }
 
-// DeniedSince returns the time in ms at which a clustering consumer was first kept from beginning a topic, or 0.
+// DeniedSince returns the time in ms at which a clustering consumer was first kept from beginning a topic, or 0. What only
+// proxies have denied counts once that user has the rights, so that another tenant cannot move a group's start.
 func (s *Service) DeniedSince(group, topic string) (first int64) {
 	s.denied.mu.Lock()
-	defer s.denied.mu.Unlock()
-	for _, a := range s.denied.attempts[subscriber{group, topic}] {
-		if a.began != 0 && (first == 0 || a.began < first) {
-			first = a.began
+	list := slices.Clone(s.denied.attempts[subscriber{group, topic}])
+	s.denied.mu.Unlock()
+	for _, a := range list {
+		if !a.relayed || a.caller.Consume(topic, group) == nil {
+			first = earlier(first, a.began)
 		}
 	}
 	return first
@@ -147,12 +184,11 @@ func (s *Service) DeniedSince(group, topic string) (first int64) {
 // Attempts returns the topics for which each caller has just been denied as a consumer of a group. A topic may be "".
 func (s *Service) Attempts(group string) map[*Caller][]string {
 	topics, oldest := map[*Caller][]string{}, s.o.Clock.Millis()-stillDenied.Milliseconds()
-	s.denied.sweep(func(who subscriber, a attempt) bool {
+	for who, a := range s.denied.all {
 		if who.group == group && a.last >= oldest && (a.caller.name != "" || a.caller.forwarded) {
 			topics[a.caller] = append(topics[a.caller], who.topic)
 		}
-		return false
-	})
+	}
 	return topics
 }
 
@@ -170,22 +206,25 @@ func (c *Caller) Lacks(topic, group string) (resource string, denied bool) {
 	return "Topic:" + topic, topic != "" && c.Consume(topic, group) != nil
 }
 
-// TakeAttempts empties a proxy's table. It returns requests that have no effect, for the proxy to sign. A Skylark broker
-// checks each as one of the denied user, and so learns of the attempt.
-func (s *Service) TakeAttempts() (requests []*codec.Command) {
-	taken := map[string]int{}
-	s.denied.sweep(func(who subscriber, a attempt) bool { // in random order, so each has its turn
+// TakeAttempts returns requests for a proxy to sign, which tell Skylark's brokers of its latest denials and have no effect
+// on others. They must arrive within transit.
+func (s *Service) TakeAttempts(transit time.Duration) (requests []*codec.Command) {
+	if s.plain || s.inner.AccessKey == "" {
+		return nil
+	}
+	taken, arrival := map[string]int{}, s.o.Clock.Millis()+transit.Milliseconds()
+	for who, a := range s.denied.all {
 		name := a.caller.name
-		if s.plain || s.inner.AccessKey == "" || name == "" || len(requests) >= maxRelayed || taken[name] >= maxRelayedPerUser {
-			return true
+		if a.relayed || name == "" || len(requests) >= maxRelayed || taken[name] >= maxRelayedPerUser {
+			continue
 		}
 		check, req := body.CheckClientRequestBody{Group: who.group}, protocol.NewRequest(codec.ReqCheckClientConfig, struct{}{})
 		if who.topic != "" {
 			check.SubscriptionData = &body.SubscriptionData{Topic: who.topic, SubString: body.SubscribeAll}
 		}
 		req.Body, _ = body.Encode(&check) // plain strings
-		requests, taken[name] = append(requests, onBehalfOf(a.caller, req)), taken[name]+1
-		return true
-	})
+		req.Set(fieldDeniedFor, strconv.FormatInt(arrival-cmp.Or(a.began, arrival), 10))
+		requests, taken[name], a.relayed = append(requests, onBehalfOf(a.caller, req)), taken[name]+1, true
+	}
 	return requests
 }

@@ -58,12 +58,14 @@ func (p *Principal) Publish(topic string) error { return p.Record(p.caller.Topic
 
 // Consume implements backend.Principal.
 func (p *Principal) Consume(topic, group string) error {
-	err := p.caller.Group(group, acl.Sub)
-	if topic != "" {
+	var err error
+	if topic == "" {
+		err = p.caller.Group(group, acl.Sub)
+	} else {
 		err = p.caller.Consume(topic, group)
 	}
 	if err != nil {
-		p.caller.NoteAttempt(group, topic)
+		p.caller.NoteAttempt(group, topic, true)
 	}
 	return p.Record(err)
 }

@@ -50,7 +50,7 @@ func (s *session) authorize(r *request) (err error) {
 func (s *session) noteMissingRoute(r *request) {
 	group, isRetry := strings.CutPrefix(r.args.(*codec.GetRouteInfoRequestHeader).Topic, codec.RetryTopicPrefix)
 	if topic := s.deniedRoute.Load(); isRetry && topic != nil && r.caller != nil && s.registrant.Load() == nil {
-		r.caller.NoteAttempt(group, *topic)
+		r.caller.NoteAttempt(group, *topic, true)
 	}
 }
 

@@ -10,9 +10,9 @@ import (
 // attemptInterval is how often the brokers hear of denied consumers, and how long they have to answer.
 const attemptInterval = time.Second
 
-// relayAttempts lets the brokers name, in a diagnosis, the consumers whose requests end at the proxy.
+// relayAttempts tells the brokers of the denied consumers, for the diagnosis and for the start of a new group.
 func (c *Cluster) relayAttempts() {
-	requests := c.Access.TakeAttempts()
+	requests := c.Access.TakeAttempts(attemptInterval)
 	if len(requests) == 0 {
 		return
 	}
@@ -22,7 +22,7 @@ func (c *Cluster) relayAttempts() {
 	fanout.Range(len(brokers), len(brokers), func(i int) {
 		addr, err := c.ownAddr(ctx, brokers[i])
 		for j := 0; j < len(requests) && err == nil && ctx.Err() == nil; j++ {
-			_, _ = c.own.Do(ctx, addr, requests[j].Clone()) // a refusal is expected
+			_, _ = c.own.Do(ctx, addr, requests[j].Clone()) // the next denial repeats it
 		}
 	})
 }
