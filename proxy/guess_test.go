@@ -252,10 +252,12 @@ func (c *oldConsumer) commits(at codec.QueueOffset) bool {
 }
 
 // pull also commits.
-func (c *oldConsumer) pull(at codec.QueueOffset) int {
+func (c *oldConsumer) pull(at codec.QueueOffset) int { return c.pullWith(codec.PullFlagCommitOffset, at) }
+
+func (c *oldConsumer) pullWith(flags int32, at codec.QueueOffset) int {
 	req := codec.NewRequest(codec.ReqPullMessage)
 	for key, value := range map[string]any{"consumerGroup": "G", "topic": "T", "queueId": 0, "queueOffset": at, "maxMsgNums": 1,
-		"sysFlag": codec.PullFlagCommitOffset, "commitOffset": at, "suspendTimeoutMillis": 0, "subVersion": 0} {
+		"sysFlag": flags, "commitOffset": at, "suspendTimeoutMillis": 0, "subVersion": 0} {
 		req.Set(key, fmt.Sprint(value))
 	}
 	return c.call(req)
@@ -313,6 +315,32 @@ func TestGoConsumerCommitsOnlyAfterItHasNamedItsQueues(t *testing.T) {
 		require.NoError(t, c.join("old"))
 		s.eventually(func() bool { return c.commits(1) })
 	}
+}
+
+// After an empty answer, a push consumer stores its offset, and the broker no longer leads it back to its start.
+func TestPullWithoutACommitGetsTheBrokersAnswer(t *testing.T) {
+	t.Parallel()
+	s := newSystem(t, "")
+	s.addAndRetire("T")
+	s.fill("a", 3)
+	addr := s.addProxy("").RemotingAddr()
+	require.NoError(t, s.oldConsumer(addr, codec.LanguageJava, "a").join("old"))
+	assert.Equal(t, codec.RespSuccess, s.oldConsumer(addr, codec.LanguageJava, "a").pullWith(0, 2))
+	assert.Equal(t, codec.RespSuccess, s.oldConsumer(addr, codec.LanguageGo, "a").pullWith(0, 2), "before its heartbeat")
+	assert.Equal(t, codec.RespServiceNotAvailable, s.oldConsumer(addr, codec.LanguageJava, "b").pullWith(0, 2))
+}
+
+// The Go client does not wait for the answer to a commit, and never repeats its last one.
+func TestGoConsumerThatCommitsAndStopsKeepsItsOffset(t *testing.T) {
+	t.Parallel()
+	s := newSystem(t, "")
+	s.addAndRetire("T")
+	s.fill("a", 3)
+	addr := s.addProxy("").RemotingAddr()
+	c := s.oldConsumer(addr, codec.LanguageGo, "")
+	require.NoError(t, c.join("old"))
+	assert.True(t, c.commits(1))
+	assert.False(t, s.oldConsumer(addr, codec.LanguageGo, "").commits(2), "one that has reconnected begins with no heartbeat")
 }
 
 func TestProxyWithoutAnAccountKeepsSendsInOrder(t *testing.T) {

@@ -2,6 +2,7 @@ package relay
 
 import (
 	"cmp"
+	"errors"
 	"hash/maphash"
 	"strings"
 	"sync"
@@ -14,6 +15,7 @@ import (
 	"skylark/internal/reqbody"
 	"skylark/internal/shared/resperr"
 	"skylark/proxy/internal/upstream"
+	"skylark/reactor"
 )
 
 // A consumer keeps its offsets when it reconnects, and they may be those of a broker that this proxy has never heard of. So
@@ -117,12 +119,14 @@ func (s *session) passIfHeld(r *request, broker string) {
 		h = s.askHolding(r, h)
 		s.held.store(group, h)
 	}
+	pull, isPull := r.args.(*codec.PullMessageHeader)
+	commits := !isPull || pull.SysFlag&codec.PullFlagCommitOffset != 0 // else it can skip nothing
 	switch err := h.refusal(s.cluster, topic, broker); {
-	case err != nil:
+	case err != nil && (commits || !h.owed):
 		r.finish(nil, err)
-	case !h.pushes || r.arrived > h.at:
+	case !commits || !h.pushes || r.arrived > h.at:
 		s.pass(r, broker)
-	case r.rule.isPoll(): // this and the next may be for a queue that the consumer gave up before it answered
+	case isPull: // this and the next may be for a queue that the consumer gave up before it answered
 		r.notePoll(uptime())
 		r.finish(r.noMessages("the proxy has asked for the consumer's queues"), nil)
 	default:
@@ -133,9 +137,10 @@ func (s *session) passIfHeld(r *request, broker string) {
 // askHolding asks the consumer that has sent a request. last is its previous answer, or nil.
 func (s *session) askHolding(r *request, last *holding) *holding {
 	// Java's clients ignore the id. The Go client refuses any but its own, which only a heartbeat tells.
+	id := s.held.clientID.Load()
 	resp, err := s.server.rpc.Call(s.ctx, s.conn, protocol.NewRequest(codec.ReqGetConsumerRunningInfo,
 		&codec.GetConsumerRunningInfoRequestHeader{ConsumerGroup: r.cmd.Get("consumerGroup"),
-			ClientID: *cmp.Or(s.held.clientID.Load(), new("any"))}), questionTimeout)
+			ClientID: *cmp.Or(id, new("any"))}), questionTimeout)
 	h := &holding{at: uptime(), brokers: map[uint64][]string{}}
 	if h.first = h.at; last != nil {
 		h.first = last.first
@@ -144,8 +149,9 @@ func (s *session) askHolding(r *request, last *holding) *holding {
 	if err != nil || resp.Code != codec.RespSuccess || len(resp.Body) == 0 || reqbody.Decode(resp.Body, &info) != nil {
 		// Other clients may never answer. The wait for a heartbeat is not worth it in a cluster that has one broker name.
 		isGo := r.cmd.Language == codec.LanguageGo && r.cmd.Version == goClientVersion
-		h.owed = h.at-h.first < upstream.RouteGrace &&
-			(isGo && !s.cluster.RemembersOneBroker() || last != nil && (last.owed || last.pushes))
+		// One that has stopped since its heartbeat never repeats its commit.
+		stopped := id != nil && (err == nil && resp.Code != codec.RespSuccess || errors.Is(err, reactor.ErrClosed))
+		h.owed = h.at-h.first < upstream.RouteGrace && (last != nil || isGo && !stopped && !s.cluster.RemembersOneBroker())
 		return h
 	}
 	h.pushes = info.Properties[body.RunningConsumeType] == string(body.ConsumePassively)
