@@ -148,3 +148,23 @@ func requireOnlyAnotherFirstMessageCuts(t *testing.T, s *store.MessageStore, fir
 	require.False(t, compare(func(b []byte) { b[89]++ }))
 	require.True(t, compare(restamp), "another message")
 }
+
+// A RocketMQ master sends only heartbeats when the file that a slave needs next has expired.
+func TestCopyGoesOnWhenItsFileExpiresAtARocketMQMaster(t *testing.T) {
+	for name, copied := range map[string]int{"before the first frame": 0, "after it": 100} {
+		t.Run(name, func(t *testing.T) {
+			log := new(simLog)
+			f := newFollower(log, quietLog)
+			f.whole = true
+			from, err := f.begin(0, &Range{simFile, 4 * simFile})
+			require.NoError(t, err)
+			require.NoError(t, f.received(append(appendHeader(nil, header{from, copied}), make([]byte, copied)...), 0))
+			heartbeat := appendHeader(nil, header{from + store.PhyOffset(copied), 0})
+			require.ErrorIs(t, f.received(bytes.Repeat(heartbeat, quietHeartbeats), 0), errAgain)
+			from, err = f.begin(0, &Range{2 * simFile, 4 * simFile})
+			require.NoError(t, err)
+			require.EqualValues(t, 2*simFile, from)
+			require.Empty(t, log.bytes)
+		})
+	}
+}

@@ -68,6 +68,7 @@ type follower struct {
 	window  store.PhyOffset // bytes to compare
 	startAt store.PhyOffset // of an empty log, 0 = as the master says
 	master  Range           // as far as known; Max -1 = unknown
+	goal    store.PhyOffset // the master's log reached that far when the connection began; -1 = unknown
 	floor   store.PhyOffset // the master serves nothing from before it
 	whole   bool            // Live.WholeLog
 	first   []byte          // the start of the log, until its first byte is restored
@@ -103,6 +104,7 @@ func (f *follower) begin(nowMillis int64, known *Range) (store.PhyOffset, error)
 		f.master = *known
 	}
 	master := f.master
+	f.goal = master.Max
 	f.master = Range{-1, -1} // it may be another one next time
 	own := Range{f.log.MinPhyOffset(), f.log.MaxPhyOffset()}
 	if own.Max > own.Min && master.Max >= 0 && master.Max <= own.Min {
@@ -183,9 +185,13 @@ func (f *follower) frame(h header) error {
 		if f.quiet++; h.phyOffset > 0 && f.quiet < quietHeartbeats {
 			return nil
 		}
+		if h.phyOffset > 0 && f.goal < 0 {
+			f.slog.Warn("the master's first log file may have expired: unless the master tells where its log begins, " +
+				"only its last file is copied. Give this slave a name server, and the right to read the master's status")
+		}
 		f.master = Range{} // it has no such byte, so it is asked for what it has
 	case empty && h.size == 0 && f.startAt > 0 && h.phyOffset == f.check:
-		return nil
+		return f.heartbeat()
 	case empty && h.size == 0 && f.startAt > 0 && h.phyOffset > f.startAt:
 		f.startAt = h.phyOffset
 	case empty && h.size == 0:
@@ -210,13 +216,16 @@ func (f *follower) frame(h header) error {
 }
 
 // heartbeat at the expected place: the master has no more for now. After some in a row its log ends there: before what is
-// to be compared, or in the middle of it.
+// to be compared, or in the middle of it. Java's master also sends nothing else once the file at that place has expired.
 func (f *follower) heartbeat() error {
-	if f.check >= f.checkTo {
+	if f.check >= max(f.checkTo, f.goal) {
 		return nil
 	}
 	if f.quiet++; f.quiet < quietHeartbeats {
 		return nil
+	}
+	if f.check >= f.checkTo {
+		return fmt.Errorf("%w: the master sends nothing from %d on, where its log may have expired", errAgain, f.check)
 	}
 	if f.check > f.from {
 		return f.cut(f.check, "the master's log ends there")
