@@ -2,6 +2,8 @@ package namesrv
 
 import (
 	"log/slog"
+	"maps"
+	"slices"
 	"time"
 
 	"skylark/codec"
@@ -139,4 +141,14 @@ func (m *RouteInfoManager) shares(topic string) map[string]liveness.Share {
 	}
 	m.referShares(all, topic)
 	return all
+}
+
+// placedOn returns the topics in which a broker name has queues.
+func (m *RouteInfoManager) placedOn(name string) []string {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	if p := m.placements[name]; p != nil {
+		return slices.Collect(maps.Keys(p.Queues))
+	}
+	return nil
 }

@@ -102,6 +102,9 @@ func (p *RouteProcessor) serveShares(r *rpc.Request, topic string) {
 	text, _ := json.Marshal(p.ns.routes.shares(topic)) // never fails
 	answer := codec.NewResponse(r.Cmd, codec.RespSuccess, "")
 	answer.Set(liveness.Shares, string(text))
+	if name := r.Cmd.Get(liveness.PlacedOn); name != "" {
+		answer.Body, _ = json.Marshal(p.ns.routes.placedOn(name))
+	}
 	r.Reply(answer)
 }
 

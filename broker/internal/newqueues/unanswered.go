@@ -1,10 +1,6 @@
 package newqueues
 
-import (
-	"maps"
-
-	"skylark/codec"
-)
+import "maps"
 
 // A broker that is down and has missed a question may know any group that has no offset here. So until it answers, or the
 // name servers forget it, every such group is owed what that answer could bring it in the topics that both brokers have.
@@ -19,55 +15,47 @@ type unanswered struct {
 type missed struct {
 	since   int64 // ms
 	absence bool  // they include that about this master's last absence, which concerns the older topics too
+	topics  map[string]bool
 }
 
-// noteUnanswered follows noteAsked. It looks a topic up again only if that has changed, or the brokers have. After an
-// error, what was owed stays so.
+func (m missed) equal(other missed) bool {
+	return m.since == other.since && m.absence == other.absence && maps.Equal(m.topics, other.topics)
+}
+
+// noteUnanswered follows noteAsked. It reads a topic's first message again only if the topic has changed, or the brokers
+// have. After an error, what was owed stays so.
 func (svc *Service) noteUnanswered(changed map[string]bool) error {
-	remembered, err := svc.o.Registrar.Shares(codec.AutoCreateTopicKey) // those of any topic name all brokers
+	remembered, err := svc.o.Registrar.Remembered()
 	if err != nil {
 		return err
 	}
+	delete(remembered, svc.o.Config.Broker().BrokerName)
 	last, next := svc.unanswered.Load(), &unanswered{map[string]missed{}, map[string]int64{}}
-	for name, share := range remembered {
+	for name := range remembered {
 		_, wasDown := last.brokers[name]
-		since := svc.o.Stale.UnaskedSince(name)
-		if since != 0 && name != svc.o.Config.Broker().BrokerName && (!share.Current || wasDown) {
-			next.brokers[name] = missed{since, !svc.answered[name]}
+		p, m := svc.peers[name], missed{since: svc.o.Stale.UnaskedSince(name), absence: !svc.answered[name]}
+		if m.since == 0 || p != nil && p.up && !(wasDown && p.behind) {
+			continue
+		}
+		if m.topics, err = svc.o.Registrar.PlacedOn(name); err != nil {
+			return err
+		}
+		if maps.DeleteFunc(m.topics, func(t string, _ bool) bool { return !svc.isOrdinary(t) }); len(m.topics) > 0 {
+			next.brokers[name] = m
 		}
 	}
-	if len(next.brokers) > 0 {
-		same := maps.Equal(last.brokers, next.brokers)
-		for _, t := range svc.o.Topics.All() {
-			since, known := last.topics[t.Name]
-			if !same || !known || changed[t.Name] {
-				if since, err = svc.owedFor(next.brokers, t.Name); err != nil {
-					return err
-				}
+	same := maps.EqualFunc(last.brokers, next.brokers, missed.equal)
+	for _, m := range next.brokers {
+		for name := range m.topics {
+			if same && !changed[name] {
+				next.topics[name] = last.topics[name]
+			} else if svc.o.Writable(name) == nil && (m.absence || svc.firstStoreTime(name) >= m.since) {
+				next.topics[name] = earlier(next.topics[name], m.since)
 			}
-			next.topics[t.Name] = since
 		}
 	}
 	svc.unanswered.Store(next)
 	return nil
-}
-
-// owedFor returns the entry of a topic.
-func (svc *Service) owedFor(brokers map[string]missed, name string) (owed int64, err error) {
-	if !svc.isOrdinary(name) || svc.o.Writable(name) != nil {
-		return 0, nil
-	}
-	first, concerned := svc.firstStoreTime(name), maps.Clone(brokers)
-	if maps.DeleteFunc(concerned, func(_ string, m missed) bool { return !m.absence && first < m.since }); len(concerned) == 0 {
-		return 0, nil
-	}
-	shares, err := svc.o.Registrar.Shares(name)
-	for broker, m := range concerned {
-		if shares[broker].Queues > 0 {
-			owed = earlier(owed, m.since)
-		}
-	}
-	return owed, err
 }
 
 // earlier returns the earlier of two times, of which 0 is none.

@@ -3,8 +3,10 @@ package registry
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"maps"
+	"slices"
 	"time"
 
 	"skylark/codec"
@@ -58,18 +60,41 @@ func (r *Registrar) TopicsOf(cluster string) ([]string, error) {
 	return list.TopicList, nil
 }
 
-// Shares returns what each broker name has of a topic, even one that is down. It is nil if the name server remembers none.
-func (r *Registrar) Shares(topicName string) (map[string]liveness.Share, error) {
+// Remembered returns the broker names that some name server knows, even those that are down. Java's list none.
+func (r *Registrar) Remembered() (map[string]bool, error) {
+	return r.recall("", func(resp *codec.Command, err error) ([]string, error) {
+		shares, err := liveness.DecodeShares(resp, err)
+		return slices.Collect(maps.Keys(shares)), err
+	})
+}
+
+// PlacedOn returns the topics in which one of those has writable queues.
+func (r *Registrar) PlacedOn(broker string) (map[string]bool, error) {
+	return r.recall(broker, func(resp *codec.Command, err error) (topics []string, _ error) {
+		if err == nil && resp.Get(liveness.Shares) != "" {
+			err = json.Unmarshal(resp.Body, &topics)
+		}
+		return topics, err
+	})
+}
+
+// recall joins the answers of all name servers, because one may have lost its disk.
+func (r *Registrar) recall(broker string, decode func(*codec.Command, error) ([]string, error)) (map[string]bool, error) {
 	ctx, cancel := context.WithTimeout(r.ctx, QueryTimeout)
 	defer cancel()
-	addrs := r.servers.Addrs()
-	shares, failures := hedge.First(ctx, addrs, func(ctx context.Context, addr string) (map[string]liveness.Share, error) {
-		return liveness.DecodeShares(r.client.Do(ctx, addr, liveness.SharesRequest(topicName)))
+	answers, failures := hedge.All(ctx, r.servers.Addrs(), func(ctx context.Context, addr string) ([]string, error) {
+		req := liveness.SharesRequest(codec.AutoCreateTopicKey) // those of any topic name all brokers
+		req.Set(liveness.PlacedOn, broker)
+		return decode(r.client.Do(ctx, addr, req))
 	})
-	if len(failures) == len(addrs) {
+	if len(answers) == 0 {
 		return nil, cmp.Or(errors.Join(failures...), ErrNoRoute)
 	}
-	return shares, nil
+	names := map[string]bool{}
+	for _, name := range slices.Concat(answers...) {
+		names[name] = true
+	}
+	return names, nil
 }
 
 // query asks the name servers until one responds with a body of type B.

@@ -1,6 +1,12 @@
 package operations_test
 
 import (
+	"bytes"
+	"context"
+	"fmt"
+	"net"
+	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -8,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	. "skylark/broker/internal/brokertest"
+	"skylark/client"
 	"skylark/codec"
 	"skylark/internal/ops"
 )
@@ -76,6 +83,18 @@ func TestNewGroupStartsAtTheEndUnlessABrokerThatIsDownMayKnowIt(t *testing.T) {
 		},
 		"it has returned":     func(f *fleet) { away(f); f.a = Start(f, f.a.Setup) },
 		"it is gone for good": func(f *fleet) { away(f); f.giveUpA() },
+		"it was retired": func(f *fleet) {
+			f.must("broker retire", "name=broker-a grace=0s")
+			away(f)
+		},
+		"it has returned, and refuses all questions": func(f *fleet) {
+			f.b.Setup.Conf = strings.Replace(f.b.Setup.Conf, `"accessKey":"root"`, `"accessKey":"stranger"`, 1)
+			f.a.CreateTopic("Other", 1, 6)
+			f.b.CreateTopic("Other", 1, 6)
+			away(f)
+			f.a = Start(f, f.a.Setup)
+			Elapse(time.Minute)
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withOldTopic(t, func(f *fleet) {
@@ -86,4 +105,48 @@ func TestNewGroupStartsAtTheEndUnlessABrokerThatIsDownMayKnowIt(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestNameServerThatLostItsDiskHidesNoBrokerThatIsDown(t *testing.T) {
+	withOldTopic(t, func(f *fleet) {
+		absences["restart"](f, func() {
+			f.beginOnA("pulls", "pops")
+			f.a.HangUpAndStop()
+			startNameServer(f.T, f.setup.Network, f.setup.Namesrv, "127.0.0.1:1003")
+			f.b.Setup.Conf = strings.Replace(f.b.Setup.Conf, fleetNamesrv, "127.0.0.1:1003;"+fleetNamesrv, 1)
+		})
+		f.b.SendN("T", 0, 3)
+		Elapse(time.Minute)
+		requireAllSinceTheOutage(f)
+	})
+}
+
+// lookupCounter counts the requests for routes.
+type lookupCounter struct {
+	net.Conn
+	n *atomic.Int32
+}
+
+func (c lookupCounter) Write(p []byte) (int, error) {
+	c.n.Add(int32(bytes.Count(p, fmt.Appendf(nil, `"code":%d,`, codec.ReqGetRouteInfoByTopic))))
+	return c.Conn.Write(p)
+}
+
+func TestBrokerThatIsDownCostsNoLookupForEachTopic(t *testing.T) {
+	withOldTopic(t, func(f *fleet) {
+		for i := range 100 {
+			f.b.CreateTopic(fmt.Sprint("T", i), 1, 6)
+			f.b.MustSend(fmt.Sprint("T", i), 0, "", "old")
+		}
+		f.later()
+		var lookups atomic.Int32
+		f.b.Setup.Namesrv = client.DialerFunc(func(ctx context.Context, _, addr string) (net.Conn, error) {
+			conn, err := f.setup.Network.Dial(ctx, addr)
+			return lookupCounter{conn, &lookups}, err
+		})
+		absences["restart"](f, f.a.HangUpAndStop)
+		Elapse(time.Minute)
+		require.NotZero(f, lookups.Load())
+		require.Less(f, lookups.Load(), int32(50))
+	})
 }

@@ -12,6 +12,10 @@ import (
 // with the Share of each broker name that the name server knows or remembers.
 const Shares = "shares"
 
+// PlacedOn in such a request names a broker. The body of the response then is a JSON list of the topics in which that broker
+// has a share with queues.
+const PlacedOn = "placedOn"
+
 // Share is what one broker name has of a topic.
 type Share struct {
 	Queues  int32 `json:"queues,omitempty"`  // writable ones, unless it is drained
