@@ -252,7 +252,9 @@ func (c *oldConsumer) commits(at codec.QueueOffset) bool {
 }
 
 // pull also commits.
-func (c *oldConsumer) pull(at codec.QueueOffset) int { return c.pullWith(codec.PullFlagCommitOffset, at) }
+func (c *oldConsumer) pull(at codec.QueueOffset) int {
+	return c.pullWith(codec.PullFlagCommitOffset, at)
+}
 
 func (c *oldConsumer) pullWith(flags int32, at codec.QueueOffset) int {
 	req := codec.NewRequest(codec.ReqPullMessage)
@@ -326,21 +328,22 @@ func TestPullWithoutACommitGetsTheBrokersAnswer(t *testing.T) {
 	addr := s.addProxy("").RemotingAddr()
 	require.NoError(t, s.oldConsumer(addr, codec.LanguageJava, "a").join("old"))
 	assert.Equal(t, codec.RespSuccess, s.oldConsumer(addr, codec.LanguageJava, "a").pullWith(0, 2))
-	assert.Equal(t, codec.RespSuccess, s.oldConsumer(addr, codec.LanguageGo, "a").pullWith(0, 2), "before its heartbeat")
-	assert.Equal(t, codec.RespServiceNotAvailable, s.oldConsumer(addr, codec.LanguageJava, "b").pullWith(0, 2))
+	c := s.oldConsumer(addr, codec.LanguageGo, "b")
+	assert.Equal(t, codec.RespSuccess, c.pullWith(0, 2), "it cannot answer before its heartbeat")
+	require.NoError(t, c.join("old"))
+	assert.Equal(t, codec.RespServiceNotAvailable, c.pullWith(0, 2), "it is asked again at once")
 }
 
-// The Go client does not wait for the answer to a commit, and never repeats its last one.
-func TestGoConsumerThatCommitsAndStopsKeepsItsOffset(t *testing.T) {
+// Its last commit may be for a queue of any broker.
+func TestGoConsumerThatHasStoppedCommitsNothingUnasked(t *testing.T) {
 	t.Parallel()
 	s := newSystem(t, "")
 	s.addAndRetire("T")
 	s.fill("a", 3)
-	addr := s.addProxy("").RemotingAddr()
-	c := s.oldConsumer(addr, codec.LanguageGo, "")
+	c := s.oldConsumer(s.addProxy("").RemotingAddr(), codec.LanguageGo, "")
 	require.NoError(t, c.join("old"))
-	assert.True(t, c.commits(1))
-	assert.False(t, s.oldConsumer(addr, codec.LanguageGo, "").commits(2), "one that has reconnected begins with no heartbeat")
+	assert.False(t, c.commits(2))
+	assert.Zero(t, s.offsetAt("a", "T"))
 }
 
 func TestProxyWithoutAnAccountKeepsSendsInOrder(t *testing.T) {

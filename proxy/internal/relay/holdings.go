@@ -2,7 +2,6 @@ package relay
 
 import (
 	"cmp"
-	"errors"
 	"hash/maphash"
 	"strings"
 	"sync"
@@ -15,7 +14,6 @@ import (
 	"skylark/internal/reqbody"
 	"skylark/internal/shared/resperr"
 	"skylark/proxy/internal/upstream"
-	"skylark/reactor"
 )
 
 // A consumer keeps its offsets when it reconnects, and they may be those of a broker that this proxy has never heard of. So
@@ -25,7 +23,7 @@ import (
 const (
 	// questionTimeout is shorter than the 3 s for which clients wait for a commit.
 	questionTimeout = 2 * time.Second
-	// questionPause is the least time between two questions about one group.
+	// questionPause is the least time between two questions about one group, unless the first heartbeat comes between.
 	questionPause = time.Second
 	// These bound what a client makes the proxy keep.
 	maxBrokerNameBytes, maxClientIDBytes = 255, 4096
@@ -50,6 +48,7 @@ type holdings struct {
 type holding struct {
 	first, at time.Duration       // by uptime: when the first and this question ended
 	owed      bool                // the consumer has not answered, but will
+	early     bool                // it was asked before its first heartbeat
 	pushes    bool                // it lists all its queues, and repeats its commits
 	brokers   map[uint64][]string // by the hash of a topic; two at most
 }
@@ -114,7 +113,8 @@ func (s *session) mayPass(r *request, broker string) bool {
 func (s *session) passIfHeld(r *request, broker string) {
 	group, topic, _ := positionOf(r)
 	h := s.held.of(group)
-	if h == nil || r.arrived > h.at+questionPause && h.refusal(s.cluster, topic, broker) != nil {
+	due := h != nil && (r.arrived > h.at+questionPause || h.early && s.held.clientID.Load() != nil)
+	if h == nil || due && h.refusal(s.cluster, topic, broker) != nil {
 		_, _ = s.cluster.Addr(s.ctx, broker) // a proxy that has just started lists the brokers
 		h = s.askHolding(r, h)
 		s.held.store(group, h)
@@ -141,7 +141,7 @@ func (s *session) askHolding(r *request, last *holding) *holding {
 	resp, err := s.server.rpc.Call(s.ctx, s.conn, protocol.NewRequest(codec.ReqGetConsumerRunningInfo,
 		&codec.GetConsumerRunningInfoRequestHeader{ConsumerGroup: r.cmd.Get("consumerGroup"),
 			ClientID: *cmp.Or(id, new("any"))}), questionTimeout)
-	h := &holding{at: uptime(), brokers: map[uint64][]string{}}
+	h := &holding{at: uptime(), early: id == nil, brokers: map[uint64][]string{}}
 	if h.first = h.at; last != nil {
 		h.first = last.first
 	}
@@ -149,9 +149,7 @@ func (s *session) askHolding(r *request, last *holding) *holding {
 	if err != nil || resp.Code != codec.RespSuccess || len(resp.Body) == 0 || reqbody.Decode(resp.Body, &info) != nil {
 		// Other clients may never answer. The wait for a heartbeat is not worth it in a cluster that has one broker name.
 		isGo := r.cmd.Language == codec.LanguageGo && r.cmd.Version == goClientVersion
-		// One that has stopped since its heartbeat never repeats its commit.
-		stopped := id != nil && (err == nil && resp.Code != codec.RespSuccess || errors.Is(err, reactor.ErrClosed))
-		h.owed = h.at-h.first < upstream.RouteGrace && (last != nil || isGo && !stopped && !s.cluster.RemembersOneBroker())
+		h.owed = h.at-h.first < upstream.RouteGrace && (last != nil || isGo && !s.cluster.RemembersOneBroker())
 		return h
 	}
 	h.pushes = info.Properties[body.RunningConsumeType] == string(body.ConsumePassively)
