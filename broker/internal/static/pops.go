@@ -42,16 +42,17 @@ func (svc *Service) HasRetired(topic string) bool {
 
 // LogicalQueue returns the name under which pullers know a physical queue of a static topic. It does not wait.
 func (svc *Service) LogicalQueue(topic string, physical int32) (body.MessageQueue, bool) {
-	if d := svc.o.Statics.Get(topic); d != nil {
-		for id, items := range d.HostedQueues {
-			for i := range items {
-				if items[i].QueueID == physical && items[i].BrokerName == d.BrokerName {
-					return insight.LogicalQueue(topic, d.Scope, id), true
-				}
-			}
+	d := svc.o.Statics.Get(topic)
+	if d == nil {
+		return body.MessageQueue{}, false
+	}
+	id, ok := physical, true
+	if m := svc.o.Statics.Mappings()[topic]; m != nil {
+		if id, ok = m.Retired[physical]; m.ByHead[physical] != nil {
+			id, ok = m.ByHead[physical].ID, true
 		}
 	}
-	return body.MessageQueue{}, false
+	return insight.LogicalQueue(topic, d.Scope, id), ok
 }
 
 // PhysicalQueues is the reverse of LogicalQueue.
