@@ -187,7 +187,7 @@ func (f *follower) frame(h header) error {
 		}
 		if h.phyOffset > 0 && f.goal < 0 {
 			f.slog.Warn("the master's first log file may have expired: unless the master tells where its log begins, " +
-				"only its last file is copied. Give this slave a name server, and the right to read the master's status")
+				"only its last file is copied. To ask, a slave needs a name server and the right to read the master's status")
 		}
 		f.master = Range{} // it has no such byte, so it is asked for what it has
 	case empty && h.size == 0 && f.startAt > 0 && h.phyOffset == f.check:
