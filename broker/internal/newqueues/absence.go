@@ -58,7 +58,7 @@ func (svc *Service) deniedSince(s stale.Subscriber) int64 {
 // MayOwe reports whether OwedFrom can have an offset for a group. It does not wait.
 func (svc *Service) MayOwe(group, name string) bool {
 	s := stale.Subscriber{Group: group, Topic: name}
-	return svc.o.Stale.Awaits(s) || svc.deniedSince(s) != 0 || svc.unanswered.Load().topics[name] != 0
+	return svc.o.Stale.Awaits(s) || svc.deniedSince(s) != 0 || svc.unanswered.Load().topics[name] != 0 || svc.isOverdue(name)
 }
 
 // OwedFrom returns where a group without an offset begins a queue in place of its end. It may wait for the disk.
@@ -70,7 +70,7 @@ func (svc *Service) OwedFrom(group, name string, id int32) (at codec.QueueOffset
 			since = 0
 		}
 	}
-	if since = earlier(earlier(since, denied), svc.unanswered.Load().topics[name]); since == 0 {
+	if since = earlier(earlier(since, denied), svc.owedToAll(name)); since == 0 {
 		return 0, false
 	}
 	at, _ = queuestart.Since(svc.o.Store, name, id, since) // an earlier offset skips nothing

@@ -33,9 +33,9 @@ const (
 	final
 )
 
-// checkBrokers reads the list of brokers, and asks those for their groups that have yet to name them. With wasAbsent, that
-// includes the question about the last absence.
-func (svc *Service) checkBrokers(wasAbsent bool) (failure error) {
+// checkBrokers reads the list of brokers, calls listed, and asks those for their groups that have yet to name them. With
+// wasAbsent, that includes the question about the last absence.
+func (svc *Service) checkBrokers(wasAbsent bool, listed func()) (failure error) {
 	others, err := svc.o.Registrar.OtherBrokers()
 	if err != nil { // the next tick tries again
 		if wasAbsent {
@@ -44,6 +44,7 @@ func (svc *Service) checkBrokers(wasAbsent bool) (failure error) {
 		return nil
 	}
 	svc.noteReturns(others)
+	listed()
 	settled := wasAbsent && svc.isSettled()
 	unrelated := map[string]bool{svc.o.Config.Broker().BrokerClusterName: false}
 	for name, d := range others {
@@ -131,18 +132,22 @@ func (svc *Service) noteReturns(others map[string]*body.BrokerData) {
 	}
 }
 
-// noteAsked stores which brokers have a question left.
-func (svc *Service) noteAsked(topicCame, returned bool) {
-	a, since := svc.absence, int64(0)
+// askedFrom returns the time in ms from which on a round's new questions concern the messages here, or 0 if it has none.
+func (svc *Service) askedFrom(topicCame, returned bool) (since int64) {
 	if topicCame {
 		since = svc.o.Clock.Millis() - newFor.Milliseconds() // it may have messages already
 	}
-	if returned && a != nil && (since == 0 || a.since < since) {
-		since = a.since
+	if returned && svc.absence != nil {
+		since = earlier(since, svc.absence.since)
 	}
+	return since
+}
+
+// noteAsked stores which brokers have a question left. since is that of askedFrom.
+func (svc *Service) noteAsked(since int64) {
 	var done []string
 	for name, p := range svc.peers {
-		if p.up && !p.behind && p.early == 0 && !a.awaits(p) && !svc.topicAwaits(name) {
+		if p.up && !p.behind && p.early == 0 && !svc.absence.awaits(p) && !svc.topicAwaits(name) {
 			done, svc.answered[name] = append(done, name), true
 		}
 	}

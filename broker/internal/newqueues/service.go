@@ -68,8 +68,9 @@ type Service struct {
 	unanswered atomic.Pointer[unanswered] // never nil
 
 	mu          sync.Mutex
-	changed     map[string]bool // since the last round
-	absentSince int64           // ms, if Returned was called since the last round
+	changed     map[string]bool  // since the last round
+	came        map[string]int64 // when each topic was first changed since its last answered question, in ms
+	absentSince int64            // ms, if Returned was called since the last round
 
 	// Only Run uses the rest. A new master starts them afresh, and so asks again.
 	open     map[string][]string // by topic with an open question: the brokers that have yet to answer, or nil for all
@@ -82,7 +83,7 @@ type Service struct {
 // New returns a Service, which does nothing until Run.
 func New(o Options) *Service {
 	svc := &Service{o: o, wake: make(chan struct{}, 1), changed: map[string]bool{}, open: map[string][]string{},
-		peers: map[string]*peer{}, answered: map[string]bool{}}
+		peers: map[string]*peer{}, answered: map[string]bool{}, came: map[string]int64{}}
 	svc.unanswered.Store(new(unanswered))
 	return svc
 }
@@ -93,6 +94,9 @@ func (svc *Service) Changed(topics []*topic.Topic) {
 	defer svc.mu.Unlock()
 	for _, t := range topics {
 		svc.changed[t.Name] = true
+		if _, open := svc.came[t.Name]; !open {
+			svc.came[t.Name] = svc.o.Clock.Millis()
+		}
 	}
 	chans.Notify(svc.wake)
 }
@@ -118,6 +122,7 @@ func (svc *Service) round(periodic bool) {
 	changed, absentSince := svc.changed, svc.absentSince
 	svc.changed, svc.absentSince = map[string]bool{}, 0
 	svc.mu.Unlock()
+	defer svc.noteOpen()
 	if svc.o.Self.IsSlave() || svc.o.Self.CheckTables() != nil || len(svc.o.Registrar.Servers()) == 0 {
 		clear(svc.open)
 		clear(svc.peers)
@@ -140,15 +145,20 @@ func (svc *Service) round(periodic bool) {
 	}
 	var failure error
 	// Also between the ticks, because a broker that the routes lack now may be back before the next.
-	checks := periodic || absentSince != 0 || len(changed) > 0
+	since := svc.askedFrom(len(changed) > 0, absentSince != 0)
+	checks := periodic || since != 0
 	if checks {
-		failure = svc.checkBrokers(svc.absence != nil && (periodic || absentSince != 0))
+		failure = svc.checkBrokers(svc.absence != nil && (periodic || absentSince != 0), func() {
+			if since != 0 {
+				svc.noteUnanswered(changed, since)
+			}
+		})
 	}
 	failure = cmp.Or(svc.askAbout(due), failure)
 	failure = cmp.Or(failure, svc.askForEarly(len(changed) > 0, periodic))
-	svc.noteAsked(len(changed) > 0, absentSince != 0)
+	svc.noteAsked(since)
 	if checks {
-		_ = svc.noteUnanswered(changed) // the next tick tries again
+		svc.noteUnanswered(changed, 0)
 	}
 	if failure != nil && !svc.failing && svc.o.Registrar.Context().Err() == nil {
 		svc.o.Log.Warn("the consumer groups on other brokers are not known yet; "+

@@ -1,9 +1,21 @@
 package newqueues
 
-import "maps"
+import (
+	"cmp"
+	"maps"
+
+	"skylark/broker/internal/stale"
+)
 
 // A broker that is down and has missed a question may know any group that has no offset here. So until it answers, or the
 // name servers forget it, every such group is owed what that answer could bring it in the topics that both brokers have.
+// A broker that is listed and silent may stay so for ever, so it counts only while a topic is new.
+
+// answerMillis is how long a question about a topic may be open before it counts as unanswered.
+const answerMillis = 500
+
+// silenced stands in Service.came for a topic about which a broker has failed to answer.
+const silenced = 0
 
 // unanswered is what is owed for that reason. It does not change once it is published.
 type unanswered struct {
@@ -22,23 +34,55 @@ func (m missed) equal(other missed) bool {
 	return m.since == other.since && m.absence == other.absence && maps.Equal(m.topics, other.topics)
 }
 
-// noteUnanswered follows noteAsked. It reads a topic's first message again only if the topic has changed, or the brokers
-// have. After an error, what was owed stays so.
-func (svc *Service) noteUnanswered(changed map[string]bool) error {
+// isOverdue reports whether the question about a topic is unanswered at a broker that is listed. It does not wait.
+func (svc *Service) isOverdue(name string) bool {
+	svc.mu.Lock()
+	defer svc.mu.Unlock()
+	came, open := svc.came[name]
+	return open && svc.o.Clock.Millis()-came >= answerMillis
+}
+
+// owedToAll returns from when on, in ms, every group without an offset is owed a topic's messages, or 0.
+func (svc *Service) owedToAll(name string) int64 {
+	if svc.isOverdue(name) && svc.isNew(name) {
+		return stale.Always
+	}
+	return svc.unanswered.Load().topics[name]
+}
+
+// noteOpen ends a round, and leaves in came the topics whose questions are open or yet to be put.
+func (svc *Service) noteOpen() {
+	svc.mu.Lock()
+	defer svc.mu.Unlock()
+	maps.DeleteFunc(svc.came, func(name string, came int64) bool {
+		_, open := svc.open[name]
+		return !svc.changed[name] && (!open || came != silenced)
+	})
+	for name, silent := range svc.open {
+		if silent != nil {
+			svc.came[name] = silenced
+		}
+	}
+}
+
+// noteUnanswered is called before a round's questions, which may take long, and after them. Unless since is 0, the brokers
+// that are down miss those questions. It reads a topic's first message again only if the topic has changed, or the brokers
+// have. After an error, what was owed stays so until the next tick.
+func (svc *Service) noteUnanswered(changed map[string]bool, since int64) {
 	remembered, err := svc.o.Registrar.Remembered()
 	if err != nil {
-		return err
+		return
 	}
 	delete(remembered, svc.o.Config.Broker().BrokerName)
 	last, next := svc.unanswered.Load(), &unanswered{map[string]missed{}, map[string]int64{}}
 	for name := range remembered {
 		_, wasDown := last.brokers[name]
-		p, m := svc.peers[name], missed{since: svc.o.Stale.UnaskedSince(name), absence: !svc.answered[name]}
+		p, m := svc.peers[name], missed{since: cmp.Or(svc.o.Stale.UnaskedSince(name), since), absence: !svc.answered[name]}
 		if m.since == 0 || p != nil && p.up && !(wasDown && p.behind) {
 			continue
 		}
 		if m.topics, err = svc.o.Registrar.PlacedOn(name); err != nil {
-			return err
+			return
 		}
 		if maps.DeleteFunc(m.topics, func(t string, _ bool) bool { return !svc.isOrdinary(t) }); len(m.topics) > 0 {
 			next.brokers[name] = m
@@ -55,7 +99,6 @@ func (svc *Service) noteUnanswered(changed map[string]bool) error {
 		}
 	}
 	svc.unanswered.Store(next)
-	return nil
 }
 
 // earlier returns the earlier of two times, of which 0 is none.

@@ -17,6 +17,7 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/internal/ops"
+	"skylark/internal/vfs"
 )
 
 // In these tests, broker-a is still down when a group that only it knows comes to broker-b.
@@ -148,5 +149,47 @@ func TestBrokerThatIsDownCostsNoLookupForEachTopic(t *testing.T) {
 		Elapse(time.Minute)
 		require.NotZero(f, lookups.Load())
 		require.Less(f, lookups.Load(), int32(50))
+	})
+}
+
+// hangsForB has a broker stay in the routes, but answer none of broker-b's questions from its next start on.
+func (f *fleet) hangsForB(hung *Instance) {
+	f.b.Setup.Namesrv = client.DialerFunc(func(ctx context.Context, _, addr string) (net.Conn, error) {
+		if addr == hung.Self.Addr.Text {
+			<-ctx.Done()
+			return nil, ctx.Err()
+		}
+		return f.setup.Network.Dial(ctx, addr)
+	})
+}
+
+func TestGroupOfABrokerThatHangsMissesNothingOfATopicThatHasSpread(t *testing.T) {
+	for _, wait := range []time.Duration{time.Second, time.Minute} {
+		t.Run(wait.String(), func(t *testing.T) {
+			twoBrokers(t, "initPopOffsetByCheckMsgInMem=false\n", func(f *fleet) {
+				f.beginOnA("pulls", "pops")
+				f.hangsForB(f.a)
+				f.b = f.b.Restart()
+				Elapse(time.Second) // it is waiting for an answer about its absence
+				f.b.CreateTopic("T", 2, 6)
+				f.b.SendN("T", 0, 3)
+				Elapse(wait)
+				requireAllSinceTheOutage(f)
+			})
+		})
+	}
+}
+
+func TestThirdBrokerThatHangsHidesNoBrokerThatIsDown(t *testing.T) {
+	withOldTopic(t, func(f *fleet) {
+		absences["restart"](f, func() { f.beginOnA("pulls", "pops"); f.a.HangUpAndStop() })
+		f.b.SendN("T", 0, 3)
+		Elapse(5 * time.Minute)
+		s := f.setup
+		s.FS, s.Conf = vfs.NewMem(), s.Conf+"brokerName=broker-c\n"
+		f.hangsForB(Start(f, s))
+		f.b = f.b.Restart()
+		Elapse(time.Second)
+		requireAllSinceTheOutage(f)
 	})
 }
