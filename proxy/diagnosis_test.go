@@ -235,6 +235,33 @@ func TestGroupThatAProxyDeniesAtItsStartMissesNothing(t *testing.T) {
 	}
 }
 
+// Java's client asks for each route in turn, and sends no heartbeat while it has none.
+func TestGroupThatIsDeniedAllItsRoutesMissesNothing(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct{ grants, routes []string }{
+		"without any right": {nil, []string{"T", "%RETRY%new"}},
+		"with two topics":   {[]string{"Group:new Sub"}, []string{"T", "Other", "%RETRY%new"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := newSystem(t, enforcing+" initPopOffsetByCheckMsgInMem=false")
+			shop := s.dial(s.addProxy(enforcing).RemotingAddr(), client.Options{Credentials: s.addUser("a", "shop", c.grants...)})
+			for _, topic := range c.routes {
+				_, err := shop.ask(codec.ReqGetRouteInfoByTopic, &codec.GetRouteInfoRequestHeader{Topic: topic}, nil)
+				require.Error(t, err)
+			}
+			s.fill("a", 3)
+			s.awaitDenial("new", "T")
+			s.setRight("a", "shop", "Group:new Sub Allow")
+			s.setRight("a", "shop", "Topic:T Sub Allow")
+			resp, err := s.direct("a").ask(codec.ReqPopMessage, &codec.PopMessageRequestHeader{ConsumerGroup: "new", Topic: "T",
+				MaxMsgNums: 8, InvisibleTime: 60_000, InitMode: codec.ConsumeInitModeMax, BornTime: time.Now().UnixMilli()}, nil)
+			require.NoError(t, err)
+			require.Equal(t, 3, strings.Count(string(resp.Body), "hello"))
+		})
+	}
+}
+
 func TestDenialAtAProxyIsNoDenialAtTheBroker(t *testing.T) {
 	t.Parallel()
 	s := newSystem(t, enforcing)

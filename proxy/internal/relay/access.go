@@ -2,6 +2,7 @@ package relay
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 
 	"skylark/codec"
@@ -29,9 +30,8 @@ func (s *session) authorize(r *request) (err error) {
 		return nil
 	}
 	if err := r.caller.Request(r.cmd.Code, r.args, r.cmd.Body); err != nil {
-		if h, ok := r.args.(*codec.GetRouteInfoRequestHeader); ok && codec.ValidateTopic(h.Topic) == nil &&
-			!codec.IsRetryTopic(h.Topic) {
-			s.deniedRoute.Store(new(strings.Clone(h.Topic)))
+		if h, ok := r.args.(*codec.GetRouteInfoRequestHeader); ok {
+			s.noteNoRoute(r, h.Topic, true)
 		}
 		return s.audit(r, err)
 	}
@@ -45,12 +45,23 @@ func (s *session) authorize(r *request) (err error) {
 	return err
 }
 
-// noteMissingRoute recognizes a new group's consumer that is denied its topic. It gets no route at all, so it sends no
-// heartbeat that would name both.
-func (s *session) noteMissingRoute(r *request) {
-	group, isRetry := strings.CutPrefix(r.args.(*codec.GetRouteInfoRequestHeader).Topic, codec.RetryTopicPrefix)
-	if topic := s.deniedRoute.Load(); isRetry && topic != nil && r.caller != nil && s.registrant.Load() == nil {
-		r.caller.NoteAttempt(group, *topic, true)
+// maxDeniedRoutes bounds session.deniedRoutes.
+const maxDeniedRoutes = 32
+
+// noteNoRoute is told of a route that is denied or missing. A new group's consumer that is denied its topics gets no route
+// at all, so it sends no heartbeat that would name them with the group.
+func (s *session) noteNoRoute(r *request, topic string, denied bool) {
+	s.mu.Lock()
+	if denied && !codec.IsRetryTopic(topic) && codec.ValidateTopic(topic) == nil && len(s.deniedRoutes) < maxDeniedRoutes &&
+		!slices.Contains(s.deniedRoutes, topic) {
+		s.deniedRoutes = append(s.deniedRoutes, strings.Clone(topic))
+	}
+	topics := s.deniedRoutes
+	s.mu.Unlock()
+	if group, isRetry := strings.CutPrefix(topic, codec.RetryTopicPrefix); isRetry && s.registrant.Load() == nil {
+		for _, topic := range topics {
+			r.caller.NoteAttempt(group, topic, true)
+		}
 	}
 }
 

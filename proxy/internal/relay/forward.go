@@ -256,7 +256,7 @@ func (s *session) route(r *request) {
 		if err == nil {
 			resp.Body, err = s.rewriteRoute(r, resp.Body)
 		} else if upstream.Code(err) == codec.RespTopicNotExist {
-			s.noteMissingRoute(r)
+			s.noteNoRoute(r, r.args.(*codec.GetRouteInfoRequestHeader).Topic, false)
 		}
 		r.finish(resp, err)
 	})

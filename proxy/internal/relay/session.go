@@ -35,9 +35,7 @@ type session struct {
 	users     access.Connection
 	routed    linger.Conn
 	ends      endQueries
-
-	deniedRoute atomic.Pointer[string] // the last topic whose route the client was denied
-	held        holdings
+	held      holdings
 
 	// The event loop keeps these to save allocations.
 	lastCaller *access.Caller
@@ -49,8 +47,9 @@ type session struct {
 	registrant                       atomic.Pointer[access.Caller] // who sent the last heartbeat
 	owed                             map[string]*atomic.Int32      // unanswered requests of the groups queue, by broker name
 
-	mu    sync.Mutex
-	lanes map[string]*lane // by broker name
+	mu           sync.Mutex
+	lanes        map[string]*lane // by broker name
+	deniedRoutes []string         // the topics whose routes the client was denied; only appended to
 }
 
 func newSession(server *Server, conn reactor.Conn) *session {
