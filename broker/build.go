@@ -292,6 +292,7 @@ func (b *Broker) buildCluster(h inside.Hooks, crashed bool) (err error) {
 			Elected: func() { b.passedOver.ExpectFilters(); b.newQueues.Returned(b.o.Clock.Millis()) },
 			Mirrors: b.mirrors, Durable: b.durable, QueuedSends: func() int { return b.remoting.QueuedSends() },
 			WakePolls:                b.wakePolls,
+			AdoptBroadcasters:        b.clients.AdoptBroadcasters,
 			NeedsLog:                 func(before store.PhyOffset) bool { return b.retention.Needs(before) },
 			InheritDeletions:         func() func() error { return b.manage.InheritDeletions() },
 			ForgetDeletedLightQueues: func() bool { return b.manage.ForgetDeletedLightQueues() },

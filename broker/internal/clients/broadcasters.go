@@ -79,7 +79,6 @@ func (svc *Service) noteBroadcaster(reg *conn.Registration) {
 	if svc.o.GreetBroadcaster != nil && !svc.o.Self.IsSlave() {
 		svc.o.GreetBroadcaster(reg.Group, reg.Client.ID)
 	}
-	clustered := svc.clusteredTopics(reg)
 	if s := SessionOf(reg.Client.Conn); s != nil {
 		svc.o.Roster.Name(&s.Unnamed, reg.Group, reg.Client.ID, svc.o.Self.IsSlave())
 	}
@@ -99,7 +98,7 @@ func (svc *Service) noteBroadcaster(reg *conn.Registration) {
 			}
 		}
 	}
-	if svc.keepStarts(reg, added, clustered) || len(added) > 0 {
+	if svc.startBroadcaster(reg, added) || len(added) > 0 {
 		svc.o.Stale.Save()
 		svc.o.Roster.Save()
 	}
@@ -113,25 +112,13 @@ func (svc *Service) subscriptionsOf(reg *conn.Registration) []*conn.Subscription
 	return reg.Subscription
 }
 
-// clusteredTopics returns a broadcasting consumer's topics in which its group's offsets, if any, still say what has been
-// consumed: they were committed after the last heartbeat of any broadcasting member, or there has never been such a member.
-func (svc *Service) clusteredTopics(reg *conn.Registration) (topics []string) {
-	for _, sub := range svc.subscriptionsOf(reg) {
-		if name := sub.Data.Topic; svc.o.Offsets.TakeCommitted(reg.Group, name) ||
-			!svc.o.Roster.HasNamed(reg.Group, name) && !svc.o.Roster.Inherited() && !svc.o.Stale.Unlisted(reg.Group, name) {
-			topics = append(topics, name)
-		}
-	}
-	return topics
-}
-
 // keepStarts keeps a consumer's start for its next run, wherever it may stop without an offset. That is so in a topic that
 // does not exist yet, in a new one that it may not read yet, and in those that a pull consumer has just added: Java's may
-// take its queues only 20 s after its heartbeat. In the clustered topics, a new consumer starts at its group's offsets.
-// keepStarts reports whether the table of starts may have changed.
+// take its queues only 20 s after its heartbeat. In the clustered topics, one that is new or has not pulled yet starts at
+// its group's offsets. keepStarts reports whether the table of starts may have changed.
 func (svc *Service) keepStarts(reg *conn.Registration, added, clustered []string) (changed bool) {
 	maySkip := startsAtEnd(reg.From) || reg.From == body.FromTimestamp && reg.Type == body.ConsumePassively
-	if !maySkip || len(reg.Client.ID) > stale.MaxClientIDBytes || svc.o.OweTopic == nil || svc.o.Self.IsSlave() {
+	if !maySkip || len(reg.Client.ID) > stale.MaxClientIDBytes || svc.o.OweTopic == nil {
 		return false
 	}
 	var early []stale.Reader
@@ -140,8 +127,9 @@ func (svc *Service) keepStarts(reg *conn.Registration, added, clustered []string
 		since, pulls := svc.o.Stale.IdleSince(r), reg.Type == body.ConsumeActively
 		t, isNew := svc.o.Topics.Get(r.Topic), since == 0 && slices.Contains(added, r.Topic)
 		reader := insight.Reader{Group: r.Group, Topic: r.Topic, Client: r.ClientID}
-		inherits := isNew && slices.Contains(clustered, r.Topic) && svc.o.OweBacklog(reader)
-		if t == nil || isNew && !pulls && (inherits || svc.isClosed(r.Group, t)) {
+		inherits := slices.Contains(clustered, r.Topic) && (isNew || !hasPulled(reg.Client.Conn, r.Group, r.Topic)) &&
+			svc.o.OweBacklog(reader)
+		if t == nil || !pulls && (inherits || isNew && svc.isClosed(r.Group, t)) {
 			if since == 0 && !reg.WithoutSub && len(r.Topic) <= codec.MaxTopicLength && !codec.IsRetryTopic(r.Topic) {
 				early = append(early, r)
 			}

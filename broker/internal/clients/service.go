@@ -4,6 +4,7 @@ package clients
 import (
 	"log/slog"
 	"strconv"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -74,6 +75,8 @@ type Service struct {
 	activity activity
 	notices  notices
 	restarts atomic.Pointer[restarts] // nil except just after an election
+
+	notingCommits sync.Mutex // so that no heartbeat falls between a commit that is taken and its record
 }
 
 // New returns a Service without clients.
@@ -99,6 +102,7 @@ const (
 // Start begins the periodic work.
 func (svc *Service) Start() {
 	svc.o.Tasks.Every(housekeepingInterval, svc.housekeeping)
+	svc.o.Tasks.Every(housekeepingInterval, svc.noteAllCommits)
 	svc.o.Tasks.Every(lockInterval, svc.stepLocks)
 	svc.o.Tasks.Every(noticeInterval, svc.sendNotices)
 }

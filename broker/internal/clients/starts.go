@@ -153,6 +153,16 @@ func begunQueues(c reactor.Conn, group, topic string) (ids []int32) {
 	return ids
 }
 
+// hasPulled reports whether a broadcasting consumer has pulled a topic on a connection.
+func hasPulled(c reactor.Conn, group, topic string) (pulled bool) {
+	changeStarts(c, func(st *Starts) {
+		for queue := range st.positions {
+			pulled = pulled || queue.group == group && queue.topic == topic
+		}
+	})
+	return pulled
+}
+
 // Recorded reports whether the consumer is on record as a reader of a physical queue, or no more can be noted.
 func (st *Starts) Recorded(group, topic string, id int32) bool {
 	st.mu.Lock()

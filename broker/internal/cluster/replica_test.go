@@ -133,6 +133,7 @@ func openReplica(t *testing.T, e *servicetest.Env, registrar *registry.Registrar
 			FollowDeletions:          func(map[string]codec.PhyOffset) (bool, error) { return false, nil },
 			Produce:                  produce.New(produce.Options{Config: e.Config}),
 			Elected:                  func() {},
+			AdoptBroadcasters:        func() {},
 			RestartConsumers:         func(func(string) (*body.TopicRouteData, error)) {},
 			ForgetDeletedLightQueues: func() bool { return false },
 			InheritDeletions:         func() func() error { return func() error { return nil } }}})

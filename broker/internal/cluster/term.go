@@ -151,6 +151,7 @@ func (t *term) open() error {
 		}
 		node.correctReviveOffsets()
 		t.atEnd(node.o.Services.Receive.Inherit(node.epochBefore(t.inherited), t.confirmed, t.inherited))
+		node.o.Services.AdoptBroadcasters()
 		t.release() // a timer that did not stand by may take long to load
 		if err := t.startEngines(); err != nil {
 			node.o.Log.Error("timer not started", "error", err)

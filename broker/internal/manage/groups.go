@@ -42,11 +42,6 @@ func (svc *Service) DeleteGroup(name string, withOffsets bool) (err error) {
 		svc.o.Stats.DeleteGroup(name)
 	}
 	svc.o.PassedOver.Forget(name)
-	for _, topic := range svc.o.Offsets.TopicsOf(name) { // the offsets that are kept must not pass for a backlog
-		if svc.o.Roster.HasNamed(name, topic) {
-			svc.o.Stale.NoteUnlisted(name, topic)
-		}
-	}
 	svc.o.Roster.Forget(func(r insight.Reader) bool { return r.Group == name })
 	svc.o.Roster.Save()
 	svc.o.Stale.TakeIdle(func(r stale.Reader) bool { return r.Group == name })

@@ -154,7 +154,7 @@ func (svc *Service) oweBroadcastersOf(addr, name string, since int64) error {
 			for _, r := range readers {
 				svc.o.Stale.ClearIdle(stale.Reader{Group: r.Group, ClientID: r.Client, Topic: name}.BeforeTopic())
 				if r.Client != "" { // the offsets that its group has just got here are no backlog
-					svc.o.Stale.NoteUnlisted(r.Group, name)
+					svc.o.Stale.NoteBroadcasting(stale.Subscriber{Group: r.Group, Topic: name}, svc.o.Clock.Millis())
 				}
 			}
 		}

@@ -85,14 +85,6 @@ func (t *Table) NoteBroadcast(group, clientID, topic string, queueID int32) {
 	t.insert(broadcasterProbe(group, clientID, topic, queueID))
 }
 
-// NoteUnlisted records that a group has broadcast in a topic, although the roster does not show that.
-func (t *Table) NoteUnlisted(group, topic string) { t.NoteBroadcast(group, "", topic, -1) }
-
-// Unlisted reports whether a group may have broadcast in a topic without being on the roster.
-func (t *Table) Unlisted(group, topic string) bool {
-	return t.Unrecorded(topic) || t.has(broadcasterProbe(group, "", topic, -1))
-}
-
 // unrecordedProbe stands for all broadcasters of a topic.
 func unrecordedProbe(topic string) probe { return broadcasterProbe("", "", topic, 0) }
 

@@ -19,9 +19,9 @@ var backlog = []string{"waiting", "sent during the deploy"}
 func leaveBacklog(b *Instance) {
 	b.MustSend("T", 1, "", "consumed")
 	Elapse(time.Second)
-	b.Commit("all", "T", 0, 0)
+	b.Commit("all", "T", 0, b.Store().MaxOffset("T", 0))
 	b.Commit("all", "T", 1, 0)
-	b.Commit("all", "T", 1, 1)
+	b.Commit("all", "T", 1, b.Store().MaxOffset("T", 1))
 	b.MustSend("T", 1, "", backlog[0])
 	Elapse(2 * time.Hour)
 	b.MustSend("T", 1, "", backlog[1])
@@ -35,6 +35,17 @@ func TestFirstBroadcasterGetsTheBacklogOfItsClusteringGroup(t *testing.T) {
 		"it has broadcast before": func(f *fleet, kind body.ConsumeType) {
 			require.Empty(f, restarted{"earlier", kind, noOffset}.read(f, f.a))
 			leaveBacklog(f.a)
+		},
+		"it has broadcast before, and the broker restarts": func(f *fleet, kind body.ConsumeType) {
+			require.Empty(f, restarted{"earlier", kind, noOffset}.read(f, f.a))
+			leaveBacklog(f.a)
+			f.a = f.a.Kill()
+		},
+		"the store is from RocketMQ, and the broker restarts": func(f *fleet, _ body.ConsumeType) {
+			f.a.MustSend("T", 0, "", "old")
+			f.restartWith(map[string]string{"lock": "lock"})
+			leaveBacklog(f.a)
+			f.a = f.a.Kill()
 		},
 		"it stops before its first pull": func(f *fleet, kind body.ConsumeType) {
 			leaveBacklog(f.a)
@@ -56,6 +67,17 @@ func TestFirstBroadcasterGetsTheBacklogOfItsClusteringGroup(t *testing.T) {
 			})
 		}
 	}
+}
+
+// The deploy goes back to hosts that have broadcast before, and have lost their offset files since.
+func TestFirstBroadcasterGetsTheBacklogUnderAKnownClientID(t *testing.T) {
+	twoBrokers(t, "", func(f *fleet) {
+		f.a.CreateTopic("T", 2, 6)
+		f.a.CreateGroup("all", nil)
+		require.Empty(f, restarted{"c", body.ConsumePassively, noOffset}.read(f, f.a))
+		leaveBacklog(f.a)
+		require.Equal(f, backlog, restarted{"c", body.ConsumePassively, noOffset}.read(f, f.a))
+	})
 }
 
 func TestFirstBroadcasterGetsTheBacklogOfAStaticTopic(t *testing.T) {
@@ -88,6 +110,34 @@ func TestFirstBroadcasterGetsTheBacklogAcrossFailovers(t *testing.T) {
 		require.Empty(m, startPusher(m.T, c.A, "later", body.FromLastOffset).beat().read(nil))
 		require.Equal(m, backlog, startPusher(m.T, c.A, "c", body.FromLastOffset).beat().read(nil))
 	})
+}
+
+// Consumers send their heartbeats to slaves too, so the next master may be the only one that has heard of the member.
+func TestFirstBroadcasterGetsTheBacklogIfItStartsDuringAFailover(t *testing.T) {
+	for _, broadcastBefore := range []bool{false, true} {
+		t.Run(fmt.Sprint("has broadcast before: ", broadcastBefore), func(t *testing.T) {
+			oneQuorum(t, func(m *staticModel) {
+				c := m.c
+				c.A.CreateTopic("T", 2, 6)
+				c.A.CreateGroup("all", nil)
+				if broadcastBefore {
+					startPusher(m.T, c.A, "earlier", body.FromLastOffset).beat().Close()
+				}
+				leaveBacklog(c.A)
+				first := map[*Instance]pusher{}
+				m.failOver(0, func() {
+					for _, b := range m.replicas[0] {
+						if b != c.A {
+							first[b] = startPusher(m.T, b, "c", body.FromLastOffset).beat()
+						}
+					}
+				})
+				require.Equal(m, backlog, first[c.A].read(nil))
+				Elapse(3 * time.Minute)
+				require.Empty(m, startPusher(m.T, c.A, "later", body.FromLastOffset).beat().read(nil))
+			})
+		})
+	}
 }
 
 func TestBroadcasterAfterARollingChangeOfModelGetsNoHistory(t *testing.T) {
