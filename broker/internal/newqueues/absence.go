@@ -58,7 +58,8 @@ func (svc *Service) deniedSince(s stale.Subscriber) int64 {
 // MayOwe reports whether OwedFrom can have an offset for a group. It does not wait.
 func (svc *Service) MayOwe(group, name string) bool {
 	s := stale.Subscriber{Group: group, Topic: name}
-	return svc.o.Stale.Awaits(s) || svc.deniedSince(s) != 0 || svc.unanswered.Load().topics[name] != 0 || svc.isOverdue(name)
+	return svc.o.Stale.Awaits(s) || svc.deniedSince(s) != 0 || svc.unanswered.Load().topics[name] != 0 || svc.mayInherit() ||
+		svc.isOverdue(name)
 }
 
 // OwedFrom returns where a group without an offset begins a queue in place of its end. It may wait for the disk.

@@ -10,6 +10,7 @@ import (
 	"cmp"
 	"log/slog"
 	"maps"
+	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -66,6 +67,9 @@ type Service struct {
 	wake chan struct{}
 
 	unanswered atomic.Pointer[unanswered] // never nil
+	// inheritedBefore is 0 once this master has put its first questions. Until then, an earlier run or master may have left one
+	// open about any topic that has messages from before this time in ms.
+	inheritedBefore atomic.Int64
 
 	mu          sync.Mutex
 	changed     map[string]bool  // since the last round
@@ -85,6 +89,7 @@ func New(o Options) *Service {
 	svc := &Service{o: o, wake: make(chan struct{}, 1), changed: map[string]bool{}, open: map[string][]string{},
 		peers: map[string]*peer{}, answered: map[string]bool{}, came: map[string]int64{}}
 	svc.unanswered.Store(new(unanswered))
+	svc.inheritedBefore.Store(o.Clock.Millis())
 	return svc
 }
 
@@ -122,13 +127,15 @@ func (svc *Service) round(periodic bool) {
 	changed, absentSince := svc.changed, svc.absentSince
 	svc.changed, svc.absentSince = map[string]bool{}, 0
 	svc.mu.Unlock()
-	defer svc.noteOpen()
+	listed := false
+	defer func() { svc.noteOpen(listed) }()
 	if svc.o.Self.IsSlave() || svc.o.Self.CheckTables() != nil || len(svc.o.Registrar.Servers()) == 0 {
 		clear(svc.open)
 		clear(svc.peers)
 		clear(svc.answered)
 		svc.absence = nil
 		svc.unanswered.Store(new(unanswered))
+		svc.inheritedBefore.Store(math.MaxInt64)
 		svc.stopAwaitingEveryone()
 		return
 	}
@@ -137,11 +144,9 @@ func (svc *Service) round(periodic bool) {
 	for name := range changed {
 		svc.open[name] = nil
 	}
-	due := maps.Keys(changed) // a silent broker would otherwise delay each new topic
 	if periodic {
 		maps.DeleteFunc(svc.open, func(name string, _ []string) bool { return svc.o.Topics.Get(name) == nil })
 		svc.o.Stale.StopAwaiting(svc.hasArrived)
-		due = maps.Keys(svc.open)
 	}
 	var failure error
 	// Also between the ticks, because a broker that the routes lack now may be back before the next.
@@ -149,10 +154,14 @@ func (svc *Service) round(periodic bool) {
 	checks := periodic || since != 0
 	if checks {
 		failure = svc.checkBrokers(svc.absence != nil && (periodic || absentSince != 0), func() {
-			if since != 0 {
+			if listed = true; since != 0 {
 				svc.noteUnanswered(changed, since)
 			}
 		})
+	}
+	due := maps.Keys(changed) // a silent broker would otherwise delay each new topic
+	if periodic || svc.inheritedBefore.Load() != 0 {
+		due = maps.Keys(svc.open)
 	}
 	failure = cmp.Or(svc.askAbout(due), failure)
 	failure = cmp.Or(failure, svc.askForEarly(len(changed) > 0, periodic))

@@ -42,16 +42,24 @@ func (svc *Service) isOverdue(name string) bool {
 	return open && svc.o.Clock.Millis()-came >= answerMillis
 }
 
+// mayInherit reports whether this master has yet to put its first questions, and has somebody to ask. It does not wait.
+func (svc *Service) mayInherit() bool {
+	return svc.inheritedBefore.Load() != 0 && !svc.o.Self.IsSlave() && len(svc.o.Registrar.Servers()) > 0
+}
+
 // owedToAll returns from when on, in ms, every group without an offset is owed a topic's messages, or 0.
 func (svc *Service) owedToAll(name string) int64 {
-	if svc.isOverdue(name) && svc.isNew(name) {
+	// In this order, because noteOpen ends the first condition only when it has recorded the second.
+	inherited := svc.mayInherit() && svc.firstStoreTime(name) < svc.inheritedBefore.Load()
+	if (inherited || svc.isOverdue(name)) && svc.isNew(name) {
 		return stale.Always
 	}
 	return svc.unanswered.Load().topics[name]
 }
 
-// noteOpen ends a round, and leaves in came the topics whose questions are open or yet to be put.
-func (svc *Service) noteOpen() {
+// noteOpen ends a round, and leaves in came the topics whose questions are open or yet to be put. listed says that
+// the round has learned which brokers to ask.
+func (svc *Service) noteOpen(listed bool) {
 	svc.mu.Lock()
 	defer svc.mu.Unlock()
 	maps.DeleteFunc(svc.came, func(name string, came int64) bool {
@@ -62,6 +70,9 @@ func (svc *Service) noteOpen() {
 		if silent != nil {
 			svc.came[name] = silenced
 		}
+	}
+	if listed {
+		svc.inheritedBefore.Store(0)
 	}
 }
 

@@ -180,6 +180,24 @@ func TestGroupOfABrokerThatHangsMissesNothingOfATopicThatHasSpread(t *testing.T)
 	}
 }
 
+func TestGroupOfABrokerThatHangsMissesNothingAfterARestart(t *testing.T) {
+	for _, wait := range []time.Duration{0, time.Second, 12 * time.Second, time.Minute} {
+		t.Run(wait.String(), func(t *testing.T) {
+			twoBrokers(t, "initPopOffsetByCheckMsgInMem=false\n", func(f *fleet) {
+				f.beginOnA("pulls", "pops")
+				f.hangsForB(f.a)
+				f.b = f.b.Restart()
+				f.b.CreateTopic("T", 2, 6)
+				f.b.SendN("T", 0, 3)
+				Elapse(5 * time.Minute)
+				f.b = f.b.Restart()
+				Elapse(wait)
+				requireAllSinceTheOutage(f)
+			})
+		})
+	}
+}
+
 func TestThirdBrokerThatHangsHidesNoBrokerThatIsDown(t *testing.T) {
 	withOldTopic(t, func(f *fleet) {
 		absences["restart"](f, func() { f.beginOnA("pulls", "pops"); f.a.HangUpAndStop() })
