@@ -218,8 +218,8 @@ func (svc *Service) leaveSegment(h *codec.UpdateConsumerOffsetRequestHeader) {
 	}
 	at, _ := svc.o.Offsets.Query(h.ConsumerGroup, h.Topic, h.QueueID)
 	if _, retired := m.Retired[h.QueueID]; retired && min(at, h.CommitOffset) >= svc.o.Store.MaxOffset(h.Topic, h.QueueID) &&
-		!svc.o.Resets.LeadsBack(queueOf(h), anyone()) {
-		svc.o.Offsets.TakeReset(h.Topic, h.ConsumerGroup, h.QueueID)
+		!svc.o.Resets.LeadsBack(queueOf(h), anyone()) && svc.o.Resets.End(queueOf(h)) {
+		_ = svc.o.StaticQueues.Go(func() { _ = svc.o.Resets.Save() }) // else the periodic save does it
 	}
 }
 

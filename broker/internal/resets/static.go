@@ -61,6 +61,18 @@ func (t *Table) Advance(q pop.GroupQueue, to codec.QueueOffset) {
 	}
 }
 
+// End takes the mark of a clustering group's reset and removes its entry, which would count again after a restart. It reports
+// whether there was one.
+func (t *Table) End(q pop.GroupQueue) (ended bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.offsets.TakeReset(q.Topic, q.Group, q.QueueID)
+	if ended = t.pending[reader{GroupQueue: q}] != nil; ended {
+		t.set(reader{GroupQueue: q}, nil)
+	}
+	return ended
+}
+
 // Owed returns the groups that are owed a reset in a queue.
 func (t *Table) Owed(topic string, queueID int32) (groups []string) {
 	for who := range t.readers() {

@@ -480,15 +480,27 @@ func TestResetToAfterAMoveReplaysNothingBeforeIt(t *testing.T) {
 
 func TestResetToTheEndStrikesNoLaterSeek(t *testing.T) {
 	for _, committed := range []codec.QueueOffset{1, 101} {
-		afterAMove(t, func(f *fleet, c *StaticCluster) {
-			c.B.Commit("g", "T", 1, committed)
-			resetBoth(c, -1)
-			c.B.PullOn(1, 101)
-			c.B.PullOn(1, 101)
-			c.B.Commit("g", "T", 1, 101)
-			got, _ := c.B.PullOn(1, 0)
-			require.Equal(f, []string{"a", "b", "c", "d"}, got)
-		})
+		for _, kill := range []string{"never", "before the commit", "after the commit"} {
+			t.Run(fmt.Sprint("from ", committed, ", killed ", kill), func(t *testing.T) {
+				afterAMove(t, func(f *fleet, c *StaticCluster) {
+					killFormer := func(when string) {
+						if synctest.Wait(); when == kill {
+							f.a = f.a.Kill()
+							Elapse(2 * time.Second)
+						}
+					}
+					c.B.Commit("g", "T", 1, committed)
+					resetBoth(c, -1)
+					killFormer("before the commit")
+					c.B.PullOn(1, 101)
+					c.B.PullOn(1, 101)
+					c.B.Commit("g", "T", 1, 101)
+					killFormer("after the commit")
+					got, _ := c.B.PullOn(1, 0)
+					require.Equal(f, []string{"a", "b", "c", "d"}, got)
+				})
+			})
+		}
 	}
 }
 
