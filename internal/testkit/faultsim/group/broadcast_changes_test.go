@@ -317,3 +317,35 @@ func TestLiteBroadcasterLeavesAFormerMasterBetweenQueryAndPull(t *testing.T) {
 		b.readAt(next)
 	})
 }
+
+// The group has broadcast, has then been clustering, and changes back while its master does.
+func TestFirstBroadcasterGetsTheBacklogThroughAChangeOfMaster(t *testing.T) {
+	t.Parallel()
+	for name, change := range masterChanges {
+		for _, lite := range []bool{false, true} {
+			t.Run(fmt.Sprint(name, ", lite=", lite), func(t *testing.T) {
+				singleRun(t, majority+syncFlush+guarded, func(r *rig, master *machine) {
+					a := newAudience(newWorld(r), master)
+					a.world.audience, a.routed = a, 1
+					earlier, first := a.members[0], a.members[1]
+					earlier.readAt(master)
+					for _, offset := range []int{0, 5} {
+						a.must(master, commit(broadcastGroup, at(offset)))
+						a.publish(master, 0)
+					}
+					elapse(3 * time.Minute)
+					first.lite, first.report = lite, func() *body.ConsumerRunningInfo {
+						info := first.runningInfo()
+						for _, q := range info.MQTable {
+							q.CommitOffset = -1 // it has no offset file
+						}
+						return info
+					}
+					if first.readAt(change(r, master)); len(first.got) != 5 || first.got[at(5)].IsZero() {
+						a.fatalf("broadcast lost: the member has got %v, and not the last 5 messages", first.got)
+					}
+				})
+			})
+		}
+	}
+}
