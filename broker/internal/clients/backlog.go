@@ -13,8 +13,8 @@ import (
 // When a group changes from clustering to broadcasting, the first broadcasting member that a master hears of is owed the
 // messages after the group's offsets. Both the group's model and that debt are in the replicated table of stale offsets.
 
-// startBroadcaster records where a broadcasting member starts, and then that its group broadcasts. In that order, no failover
-// can keep the second without the first. It reports whether the table may have changed.
+// startBroadcaster records where a broadcasting member starts, and then that its group broadcasts. In that order, no
+// failover can keep the second without the first. It reports whether the table may have changed.
 func (svc *Service) startBroadcaster(reg *conn.Registration, added []string) (changed bool) {
 	var clustered []string
 	for _, sub := range svc.subscriptionsOf(reg) {

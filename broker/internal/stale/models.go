@@ -2,9 +2,9 @@ package stale
 
 import "strings"
 
-// A group's offsets say what it has consumed only while it is clustering. So the table records which model a master has seen
-// last. A broadcasting group has an entry, which a commit removes. In an unrecorded topic, the lack of an entry proves nothing
-// until the group's first commit there, which is kept in a Bloom filter.
+// A group's offsets say what it has consumed only while it is clustering. So the table records which model a master has
+// seen last. A broadcasting group has an entry, which a commit removes. In an unrecorded topic, the lack of an entry proves
+// nothing until the group's first commit there, which is kept in a Bloom filter.
 const (
 	broadcastingPrefix = broadcasters + "-broadcasting "
 	clusteredFilter    = broadcasters + "-clustered"
@@ -29,7 +29,8 @@ func (t *Table) NoteBroadcasting(s Subscriber, now int64) (changed bool) {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.evictOldest(maxBroadcasting, func(name string) bool { return strings.HasPrefix(name, broadcastingPrefix) }, func(string) {})
+	isEntry := func(name string) bool { return strings.HasPrefix(name, broadcastingPrefix) }
+	t.evictOldest(maxBroadcasting, isEntry, func(string) {})
 	t.set(name, Deletion{Millis: now})
 	t.changed(name)
 	return true
