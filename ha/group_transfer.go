@@ -116,7 +116,7 @@ func (g *GroupTransferService) arm(deadline int64) {
 	g.timer = g.clock.AfterFunc(time.Duration(max(deadline-clock.Steady(g.clock), 0))*time.Millisecond, g.expire)
 }
 
-// expire answers those whose time is over.
+// expire fails the waiters that have timed out.
 func (g *GroupTransferService) expire() {
 	now := clock.Steady(g.clock)
 	var due []func(store.PutStatus)

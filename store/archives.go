@@ -84,7 +84,7 @@ func (as *archives) next(topic string, queueID int32, from int64) (found *archiv
 	return found, first
 }
 
-// unnumbered returns an error if a missing queue may yet go on behind an archive.
+// unnumbered returns an error if a missing queue may still have to start after its last archived offset.
 func (as *archives) unnumbered(topic string, queueID int32) error {
 	for _, a := range as.all {
 		if err := a.Unnumbered(base.QueueKey{Topic: topic, QueueID: queueID}); err != nil {

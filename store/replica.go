@@ -299,7 +299,7 @@ func (s *MessageStore) ReadLog(from PhyOffset, maxBytes int) (seg zerocopy.Segme
 // It offers the copy of each to accept, always in the same order, until that returns true. Otherwise it fails.
 type RepairSource func(ctx context.Context, from PhyOffset, n int, accept func([]byte) bool) error
 
-// WholeTo is the end of the last whole record. A slave's log may go on behind it.
+// WholeTo is the end of the last whole record. A slave's log may have part of another after it.
 func (s *MessageStore) WholeTo() PhyOffset { return PhyOffset(s.cl.RecordBoundary()) }
 
 // Suspect has the log mended in the background if no record starts where a slave has stopped reading it. A slave cannot copy

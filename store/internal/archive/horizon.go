@@ -10,7 +10,7 @@ func (s *segment) behind(h base.Horizon) bool {
 	return s.count > 0 && h.Hides(s.maxTime, max(s.endPhy-1, 0))
 }
 
-// hides judges a record of a segment. An imported one counts as lying where the log ended when it came, which is
+// hides judges a record of a segment. An imported record takes the log's end offset at the time of import, which is
 // within the segment's range.
 func (s *segment) hides(h base.Horizon, storeMillis, phyOffset int64) bool {
 	if phyOffset < base.ImportedFrom {

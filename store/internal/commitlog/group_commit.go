@@ -157,7 +157,7 @@ func (s *GroupCommitService) arm(deadline int64) {
 	s.timer = s.o.Clock.AfterFunc(wait, s.expire)
 }
 
-// expire answers those whose time is over. It runs in the timer's goroutine, because ours may hang in the flush.
+// expire fails the waiters that have timed out. It runs in the timer's goroutine, because ours may hang in the flush.
 func (s *GroupCommitService) expire() {
 	now := clock.Steady(s.o.Clock)
 	var due []FlushWaiter

@@ -171,7 +171,7 @@ func (t *Table) ResumeNumbering(dispatched func() codec.PhyOffset) (err error) {
 	return err
 }
 
-// numberOn has the queues go on behind the records from an offset on, which have no entries yet because they are not
+// numberOn starts new queue offsets after the records from an offset on, which have no entries yet because they are not
 // confirmed: the messages of a new master must not get their queue offsets. The caller holds writeMu and has stopped puts.
 func (t *Table) numberOn(from codec.PhyOffset) (err error) {
 	defer vfs.CatchFault(vfs.ArmFault(), &err)
@@ -189,7 +189,7 @@ func (t *Table) numberOn(from codec.PhyOffset) (err error) {
 	})
 }
 
-// numberBehind has a queue go on behind the count offsets that a record takes from q on.
+// numberBehind starts a queue's new offsets after the count offsets that a record takes from q on.
 func (t *Table) numberBehind(d *record.Dispatch, topic []byte, queueID int32, q, count int64) {
 	before, deleted := t.deleted.all()[string(topic)]
 	if deleted && d.PhyOffset < before || !base.IsTopicDirName(string(topic)) || queueID < 0 {
