@@ -1,7 +1,10 @@
 // Package clock is the time seam: logic that a simulation or test must control asks a Clock instead of package time.
 package clock
 
-import "time"
+import (
+	"cmp"
+	"time"
+)
 
 // Clock tells time and makes timers.
 type Clock interface {
@@ -37,3 +40,6 @@ func (system) NewTicker(d time.Duration) Ticker          { return sysTicker{time
 type sysTicker struct{ *time.Ticker }
 
 func (t sysTicker) C() <-chan time.Time { return t.Ticker.C }
+
+// Earlier returns the earlier of two times in ms, of which 0 is none.
+func Earlier(a, b int64) int64 { return min(cmp.Or(a, b), cmp.Or(b, a)) }

@@ -9,6 +9,7 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/clock"
 )
 
 // A broker that is down misses the questions about new topics and absences. No consumer has begun on it meanwhile, so it can
@@ -138,7 +139,7 @@ func (svc *Service) askedFrom(topicCame, returned bool) (since int64) {
 		since = svc.o.Clock.Millis() - newFor.Milliseconds() // it may have messages already
 	}
 	if returned && svc.absence != nil {
-		since = earlier(since, svc.absence.since)
+		since = clock.Earlier(since, svc.absence.since)
 	}
 	return since
 }

@@ -5,6 +5,7 @@ import (
 	"maps"
 
 	"skylark/broker/internal/stale"
+	"skylark/internal/clock"
 )
 
 // A broker that is down and has missed a question may know any group that has no offset here. So until it answers, or the
@@ -105,17 +106,9 @@ func (svc *Service) noteUnanswered(changed map[string]bool, since int64) {
 			if same && !changed[name] {
 				next.topics[name] = last.topics[name]
 			} else if svc.o.Writable(name) == nil && (m.absence || svc.firstStoreTime(name) >= m.since) {
-				next.topics[name] = earlier(next.topics[name], m.since)
+				next.topics[name] = clock.Earlier(next.topics[name], m.since)
 			}
 		}
 	}
 	svc.unanswered.Store(next)
-}
-
-// earlier returns the earlier of two times, of which 0 is none.
-func earlier(a, b int64) int64 {
-	if a == 0 || b == 0 {
-		return max(a, b)
-	}
-	return min(a, b)
 }

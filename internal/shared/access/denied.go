@@ -10,6 +10,7 @@ import (
 
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/clock"
 	"skylark/internal/protocol"
 	"skylark/internal/shared/acl"
 )
@@ -113,15 +114,12 @@ func (c *Caller) remember(group, topic string, a attempt) {
 	defer d.mu.Unlock()
 	list := d.attempts[who]
 	if i := slices.IndexFunc(list, func(old attempt) bool { return old.caller.name == c.name }); i >= 0 {
-		a.began, a.relayed = earlier(a.began, list[i].began), a.relayed && list[i].relayed
+		a.began, a.relayed = clock.Earlier(a.began, list[i].began), a.relayed && list[i].relayed
 		list[i] = a
 	} else if d.count < maxDenied && d.users[c.name] < maxDeniedPerUser {
 		d.attempts[who], d.users[c.name], d.count = append(list, a), d.users[c.name]+1, d.count+1
 	}
 }
-
-// earlier takes 0 for no time.
-func earlier(a, b int64) int64 { return min(cmp.Or(a, b), cmp.Or(b, a)) }
 
 // all visits every attempt, in random order.
 func (d *denials) all(yield func(subscriber, *attempt) bool) {
@@ -175,7 +173,7 @@ func (s *Service) DeniedSince(group, topic string) (first int64) {
 	s.denied.mu.Unlock()
 	for _, a := range list {
 		if !a.relayed || a.caller.Consume(topic, group) == nil {
-			first = earlier(first, a.began)
+			first = clock.Earlier(first, a.began)
 		}
 	}
 	return first
