@@ -1,8 +1,9 @@
-// Package hedge reads from one of several servers without waiting for one that hangs.
+// Package hedge reads from several servers without waiting for one that hangs.
 package hedge
 
 import (
 	"context"
+	"slices"
 	"time"
 )
 
@@ -42,29 +43,35 @@ func First[V any](ctx context.Context, addrs []string, ask func(ctx context.Cont
 	return value, failures
 }
 
-// All asks all servers at once. It returns the successful results that come until shortly after the first, and the errors.
-func All[V any](ctx context.Context, addrs []string, ask func(ctx context.Context, addr string) (V, error)) (
-	values []V, failures []error) {
+// All asks all servers at once, and returns the successful results in the servers' order, and the errors. After the first
+// success it waits for the next as long as the first of waits says, and so on; the last one repeats. Without waits, only ask
+// and the context bound it.
+func All[V any](ctx context.Context, addrs []string, ask func(ctx context.Context, addr string) (V, error),
+	waits ...time.Duration) (values []V, failures []error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	results := make(chan result[V], len(addrs))
-	for _, addr := range addrs {
+	results, done := make([]result[V], len(addrs)), make(chan int, len(addrs))
+	for i, addr := range addrs {
 		go func() {
-			value, err := ask(ctx, addr)
-			results <- result[V]{value, err}
+			results[i].value, results[i].err = ask(ctx, addr)
+			done <- i
 		}()
 	}
 	var late <-chan time.Time
+	var answered []int
 	for range addrs {
 		select {
 		case <-late:
 			return values, failures
-		case r := <-results:
-			if r.err != nil {
-				failures = append(failures, r.err)
-			} else if values = append(values, r.value); late == nil {
-				late = time.After(delay)
+		case i := <-done:
+			if err := results[i].err; err != nil {
+				failures = append(failures, err)
+				continue
+			} else if len(waits) > 0 {
+				late = time.After(waits[min(len(values), len(waits)-1)])
 			}
+			at, _ := slices.BinarySearch(answered, i)
+			answered, values = slices.Insert(answered, at, i), slices.Insert(values, at, results[i].value)
 		}
 	}
 	return values, failures

@@ -2,32 +2,26 @@ package ops
 
 import (
 	"context"
-	"maps"
 	"slices"
 	"sync"
 
 	"skylark/client"
+	"skylark/internal/hedge"
 	"skylark/internal/shared/liveness"
 )
 
-// rememberedShares includes the brokers that are down. It is empty unless a name server of Skylark answers. It asks
-// once for each topic, since every silent name server costs a timeout.
+// rememberedShares includes the brokers that are down. It is empty unless a name server of Skylark answers. It asks all of
+// them, because one may have lost its disk, and once for each topic, since every silent one costs a timeout.
 func (s *Session) rememberedShares(ctx context.Context, topic string) map[string]liveness.Share {
-	ask, _ := s.shares.LoadOrStore(topic, sync.OnceValue(func() map[string]liveness.Share { return s.askShares(ctx, topic) }))
-	return maps.Clone(ask.(func() map[string]liveness.Share)())
-}
-
-// askShares asks every name server, as a proxy does, because one may have lost its disk.
-func (s *Session) askShares(ctx context.Context, topic string) map[string]liveness.Share {
-	var answers []map[string]liveness.Share
-	if s.Direct == "" {
-		answers = make([]map[string]liveness.Share, len(s.NameServers))
-	}
-	parallel(len(answers), func(i int) {
-		one := client.NewNameServers(s.Client, s.NameServers[i:i+1])
-		answers[i], _ = liveness.DecodeShares(one.Do(ctx, liveness.SharesRequest(topic)))
-	})
-	return liveness.MergeShares(answers)
+	ask, _ := s.shares.LoadOrStore(topic, sync.OnceValue(func() (answers []map[string]liveness.Share) {
+		if s.Direct == "" {
+			answers, _ = hedge.All(ctx, s.NameServers, func(ctx context.Context, addr string) (map[string]liveness.Share, error) {
+				return liveness.DecodeShares(client.NewNameServers(s.Client, []string{addr}).Do(ctx, liveness.SharesRequest(topic)))
+			})
+		}
+		return answers
+	}))
+	return liveness.MergeShares(ask.(func() []map[string]liveness.Share)())
 }
 
 // warnOfAbsent names the brokers that a change of a whole topic leaves out, because they have left the name servers.

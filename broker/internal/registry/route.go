@@ -86,7 +86,7 @@ func (r *Registrar) recall(broker string, decode func(*codec.Command, error) ([]
 		req := liveness.SharesRequest(codec.AutoCreateTopicKey) // those of any topic name all brokers
 		req.Set(liveness.PlacedOn, broker)
 		return decode(r.client.Do(ctx, addr, req))
-	})
+	}, 250*time.Millisecond)
 	if len(answers) == 0 {
 		return nil, cmp.Or(errors.Join(failures...), ErrNoRoute)
 	}

@@ -5,10 +5,10 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"time"
 
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/hedge"
 	"skylark/internal/shared/liveness"
 	"skylark/internal/shared/resperr"
 )
@@ -25,36 +25,15 @@ func (c *Cluster) loadShares(topic string) (shares, error) {
 	if ranked := c.namesrv.ranked.Load(); ranked != nil && len(*ranked) > 1 {
 		addrs = *ranked
 	}
-	ctx, cancel := context.WithCancel(c.ctx)
-	defer cancel()
-	type result struct {
-		rank   int
-		shares map[string]liveness.Share
-		err    error
+	answers, failures := hedge.All(c.ctx, addrs, func(ctx context.Context, addr string) (map[string]liveness.Share, error) {
+		return liveness.DecodeShares(c.own.Do(ctx, addr, liveness.SharesRequest(topic)))
+	}, hangTime, stragglerWait)
+	if len(answers) > 0 {
+		return liveness.MergeShares(answers), nil
+	} else if len(failures) > 0 {
+		return nil, Refusal(failures[len(failures)-1])
 	}
-	results := make(chan result, len(addrs))
-	for i, addr := range addrs {
-		go func() {
-			s, err := liveness.DecodeShares(c.own.Do(ctx, addr, liveness.SharesRequest(topic)))
-			results <- result{i, s, err}
-		}()
-	}
-	var limit <-chan time.Time
-	answers, wait, failure := make([]map[string]liveness.Share, len(addrs)), hangTime, errNoNameServer
-	for range addrs {
-		select {
-		case <-limit:
-			return liveness.MergeShares(answers), nil
-		case r := <-results:
-			if r.err == nil {
-				answers[r.rank], failure = r.shares, nil
-				limit, wait = time.After(wait), stragglerWait
-			} else if failure != nil {
-				failure = r.err
-			}
-		}
-	}
-	return liveness.MergeShares(answers), Refusal(failure)
+	return nil, Refusal(errNoNameServer)
 }
 
 // place returns the writable queues, sorted by broker name and never nil. The route counts for brokers without a share.
