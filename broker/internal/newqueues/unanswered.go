@@ -3,6 +3,8 @@ package newqueues
 import (
 	"cmp"
 	"maps"
+	"slices"
+	"time"
 
 	"skylark/broker/internal/stale"
 	"skylark/internal/clock"
@@ -26,13 +28,14 @@ type unanswered struct {
 
 // missed is the questions that a broker has left open.
 type missed struct {
-	since   int64 // ms
-	absence bool  // they include that about this master's last absence, which concerns the older topics too
-	topics  map[string]bool
+	since   int64               // ms
+	absence bool                // they include that about this master's last absence, which concerns the older topics too
+	topics  map[string][]string // see Registrar.PlacedOn
+	named   time.Time           // when a name server last listed them
 }
 
 func (m missed) equal(other missed) bool {
-	return m.since == other.since && m.absence == other.absence && maps.Equal(m.topics, other.topics)
+	return m.since == other.since && m.absence == other.absence && maps.EqualFunc(m.topics, other.topics, slices.Equal)
 }
 
 // isOverdue reports whether the question about a topic is unanswered at a broker that is listed. It does not wait.
@@ -77,33 +80,50 @@ func (svc *Service) noteOpen(listed bool) {
 	}
 }
 
-// noteUnanswered is called before a round's questions, which may take long, and after them. Unless since is 0, the brokers
-// that are down miss those questions. It reads a topic's first message again only if the topic has changed, or the brokers
-// have. After an error, what was owed stays so until the next tick.
-func (svc *Service) noteUnanswered(changed map[string]bool, since int64) {
-	remembered, err := svc.o.Registrar.Remembered()
+// missedBy returns the brokers that are down and have missed questions. Only a name server that knows a broker can tell that
+// it is gone, so one that no answer names keeps its topics for newFor. Before a round's questions, it waits for no slow name
+// server, and so drops no broker for what they say.
+func (svc *Service) missedBy(last map[string]missed, since int64) map[string]missed {
+	hurry := since != 0
+	remembered, err := svc.o.Registrar.Remembered(hurry)
 	if err != nil {
-		return
+		return last
 	}
 	delete(remembered, svc.o.Config.Broker().BrokerName)
-	last, next := svc.unanswered.Load(), &unanswered{map[string]missed{}, map[string]int64{}}
-	for name := range remembered {
-		_, wasDown := last.brokers[name]
-		p, m := svc.peers[name], missed{since: cmp.Or(svc.o.Stale.UnaskedSince(name), since), absence: !svc.answered[name]}
-		if m.since == 0 || p != nil && p.up && !(wasDown && p.behind) {
-			continue
-		}
-		if m.topics, err = svc.o.Registrar.PlacedOn(name); err != nil {
-			return
-		}
-		if maps.DeleteFunc(m.topics, func(t string, _ bool) bool { return !svc.isOrdinary(t) }); len(m.topics) > 0 {
-			next.brokers[name] = m
+	for name := range last {
+		if hurry || remembered[name] == nil {
+			remembered[name] = nil
 		}
 	}
+	next, now := map[string]missed{}, svc.o.Clock.Now()
+	for name, servers := range remembered {
+		m, wasDown := last[name]
+		m.since, m.absence = cmp.Or(svc.o.Stale.UnaskedSince(name), since), !svc.answered[name]
+		if p := svc.peers[name]; m.since == 0 || p != nil && p.up && !(wasDown && p.behind) {
+			continue
+		}
+		if topics, err := svc.o.Registrar.PlacedOn(name, servers); err == nil {
+			m.topics, m.named = topics, now
+		}
+		if len(m.topics) > 0 && now.Sub(m.named) < newFor {
+			next[name] = m
+		}
+	}
+	return next
+}
+
+// noteUnanswered is called before a round's questions, which may take long, and after them. Unless since is 0, the brokers
+// that are down miss those questions. It reads a topic's first message again only if the topic has changed, or the brokers
+// have.
+func (svc *Service) noteUnanswered(changed map[string]bool, since int64) {
+	last := svc.unanswered.Load()
+	next := &unanswered{svc.missedBy(last.brokers, since), map[string]int64{}}
 	same := maps.EqualFunc(last.brokers, next.brokers, missed.equal)
 	for _, m := range next.brokers {
 		for name := range m.topics {
-			if same && !changed[name] {
+			if !svc.isOrdinary(name) {
+				continue
+			} else if same && !changed[name] {
 				next.topics[name] = last.topics[name]
 			} else if svc.o.Writable(name) == nil && (m.absence || svc.firstStoreTime(name) >= m.since) {
 				next.topics[name] = clock.Earlier(next.topics[name], m.since)

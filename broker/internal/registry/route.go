@@ -20,6 +20,9 @@ import (
 // QueryTimeout bounds a query to another server.
 const QueryTimeout = 3 * time.Second
 
+// hurriedWait is how long the other name servers have in a hurry, once one has answered.
+const hurriedWait = 250 * time.Millisecond
+
 // ErrNoRoute means that no name server could be asked.
 var ErrNoRoute = errors.New("broker: no route")
 
@@ -60,17 +63,22 @@ func (r *Registrar) TopicsOf(cluster string) ([]string, error) {
 	return list.TopicList, nil
 }
 
-// Remembered returns the broker names that some name server knows, even those that are down. Java's list none.
-func (r *Registrar) Remembered() (map[string]bool, error) {
-	return r.recall("", func(resp *codec.Command, err error) ([]string, error) {
+// Remembered returns the broker names that the name servers know, even those that are down, each with the servers that know
+// it. Java's list none. It asks all, because one may have lost its disk. In a hurry, it leaves out the slow ones.
+func (r *Registrar) Remembered(hurry bool) (map[string][]string, error) {
+	var waits []time.Duration
+	if hurry {
+		waits = append(waits, hurriedWait)
+	}
+	return r.recall(r.servers.Addrs(), "", func(resp *codec.Command, err error) ([]string, error) {
 		shares, err := liveness.DecodeShares(resp, err)
 		return slices.Collect(maps.Keys(shares)), err
-	})
+	}, waits...)
 }
 
-// PlacedOn returns the topics in which one of those has writable queues.
-func (r *Registrar) PlacedOn(broker string) (map[string]bool, error) {
-	return r.recall(broker, func(resp *codec.Command, err error) (topics []string, _ error) {
+// PlacedOn returns the topics in which one of those has writable queues, each with those of some name servers that say so.
+func (r *Registrar) PlacedOn(broker string, servers []string) (map[string][]string, error) {
+	return r.recall(servers, broker, func(resp *codec.Command, err error) (topics []string, _ error) {
 		if err == nil && resp.Get(liveness.Shares) != "" {
 			err = json.Unmarshal(resp.Body, &topics)
 		}
@@ -78,23 +86,31 @@ func (r *Registrar) PlacedOn(broker string) (map[string]bool, error) {
 	})
 }
 
-// recall joins the answers of all name servers, because one may have lost its disk.
-func (r *Registrar) recall(broker string, decode func(*codec.Command, error) ([]string, error)) (map[string]bool, error) {
+// recall returns each name in the answers of some name servers, with the servers that have given it.
+func (r *Registrar) recall(servers []string, broker string, decode func(*codec.Command, error) ([]string, error),
+	waits ...time.Duration) (map[string][]string, error) {
 	ctx, cancel := context.WithTimeout(r.ctx, QueryTimeout)
 	defer cancel()
-	answers, failures := hedge.All(ctx, r.servers.Addrs(), func(ctx context.Context, addr string) ([]string, error) {
+	type answer struct {
+		addr  string
+		names []string
+	}
+	answers, failures := hedge.All(ctx, servers, func(ctx context.Context, addr string) (answer, error) {
 		req := liveness.SharesRequest(codec.AutoCreateTopicKey) // those of any topic name all brokers
 		req.Set(liveness.PlacedOn, broker)
-		return decode(r.client.Do(ctx, addr, req))
-	}, 250*time.Millisecond)
+		names, err := decode(r.client.Do(ctx, addr, req))
+		return answer{addr, names}, err
+	}, waits...)
 	if len(answers) == 0 {
 		return nil, cmp.Or(errors.Join(failures...), ErrNoRoute)
 	}
-	names := map[string]bool{}
-	for _, name := range slices.Concat(answers...) {
-		names[name] = true
+	named := map[string][]string{}
+	for _, a := range answers {
+		for _, name := range a.names {
+			named[name] = append(named[name], a.addr)
+		}
 	}
-	return names, nil
+	return named, nil
 }
 
 // query asks the name servers until one responds with a body of type B.

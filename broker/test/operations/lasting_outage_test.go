@@ -17,6 +17,7 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/internal/ops"
+	"skylark/internal/shared/liveness"
 	"skylark/internal/vfs"
 )
 
@@ -207,6 +208,85 @@ func TestThirdBrokerThatHangsHidesNoBrokerThatIsDown(t *testing.T) {
 		s.FS, s.Conf = vfs.NewMem(), s.Conf+"brokerName=broker-c\n"
 		f.hangsForB(Start(f, s))
 		f.b = f.b.Restart()
+		Elapse(time.Second)
+		requireAllSinceTheOutage(f)
+	})
+}
+
+// slowNameServer gives broker-b's next start a second name server, which knows nothing of broker-a, and delays its requests
+// for shares to the first.
+func (f *fleet) slowNameServer(by time.Duration) (delay *atomic.Int64) {
+	delay = new(atomic.Int64)
+	delay.Store(int64(by))
+	startNameServer(f.T, f.setup.Network, f.setup.Namesrv, "127.0.0.1:1003")
+	f.b.Setup.Conf = strings.Replace(f.b.Setup.Conf, fleetNamesrv, "127.0.0.1:1003;"+fleetNamesrv, 1)
+	f.b.Setup.Namesrv = client.DialerFunc(func(ctx context.Context, _, addr string) (net.Conn, error) {
+		conn, err := f.setup.Network.Dial(ctx, addr)
+		if err == nil && addr == fleetNamesrv {
+			conn = slowShares{conn, delay}
+		}
+		return conn, err
+	})
+	return delay
+}
+
+type slowShares struct {
+	net.Conn
+	delay *atomic.Int64
+}
+
+func (c slowShares) Write(p []byte) (int, error) {
+	if !bytes.Contains(p, []byte(liveness.Shares)) {
+		return c.Conn.Write(p)
+	}
+	late := bytes.Clone(p)
+	time.AfterFunc(time.Duration(c.delay.Load()), func() { _, _ = c.Conn.Write(late) })
+	return len(p), nil
+}
+
+func TestFastNameServerThatLostItsDiskHidesNoSlowOne(t *testing.T) {
+	for name, c := range map[string]struct{ first, later, wait time.Duration }{
+		"it is always slow": {2 * time.Second, 2 * time.Second, time.Minute},
+		"it becomes slow":   {0, 2 * time.Second, time.Minute},
+		"it falls silent":   {0, time.Hour, 30 * time.Minute},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withOldTopic(t, func(f *fleet) {
+				var delay *atomic.Int64
+				absences["restart"](f, func() {
+					f.beginOnA("pulls", "pops")
+					f.a.HangUpAndStop()
+					delay = f.slowNameServer(c.first)
+				})
+				f.b.SendN("T", 0, 3)
+				Elapse(time.Minute)
+				delay.Store(int64(c.later))
+				Elapse(c.wait)
+				requireAllSinceTheOutage(f)
+				delay.Store(int64(time.Hour))
+				Elapse(62 * time.Minute)
+				require.Empty(f, beginPulling(f, "new", 0, true), "no name server has named broker-a for an hour")
+			})
+		})
+	}
+}
+
+func TestNameServerThatHangsDelaysNoPrecaution(t *testing.T) {
+	withOldTopic(t, func(f *fleet) {
+		absences["restart"](f, func() {
+			f.beginOnA("pulls", "pops")
+			f.a.HangUpAndStop()
+			f.b.Setup.Conf = strings.Replace(f.b.Setup.Conf, fleetNamesrv, fleetNamesrv+";127.0.0.1:1003", 1)
+			startNameServer(f.T, f.setup.Network, f.setup.Namesrv, "127.0.0.1:1003")
+			f.b.Setup.Namesrv = client.DialerFunc(func(ctx context.Context, _, addr string) (net.Conn, error) {
+				conn, err := f.setup.Network.Dial(ctx, addr)
+				if err == nil && addr != fleetNamesrv {
+					conn = cableConn{conn, liveness.Shares}
+				}
+				return conn, err
+			})
+		})
+		f.b.SendN("T", 0, 3)
 		Elapse(time.Second)
 		requireAllSinceTheOutage(f)
 	})
