@@ -22,7 +22,7 @@ const (
 // Unlike a route it outlasts failures, so that only a deliberate change moves a group.
 type placement struct {
 	Cluster string           `json:"cluster"`
-	Queues  map[string]int32 `json:"queues"` // by topic; never 0
+	Queues  map[string]int32 `json:"queues"` // by topic; 0 if it has only queues to read
 
 	absentSince time.Time
 }
@@ -50,18 +50,34 @@ func (m *RouteInfoManager) place(b *broker, topic string, qd body.QueueData) {
 	if !b.hasMaster() {
 		return
 	}
-	switch p := m.placementOf(b); {
-	case qd.Perm&codec.PermWrite == 0 || qd.WriteQueueNums <= 0:
+	p, queues := m.placementOf(b), max(qd.WriteQueueNums, 0)
+	if qd.Perm&codec.PermWrite == 0 {
+		queues = 0
+	}
+	if old, has := p.Queues[topic]; queues == 0 && b.retired {
 		m.unplace(p, topic)
-	case p.Queues[topic] != qd.WriteQueueNums:
-		p.Queues[topic] = qd.WriteQueueNums
+	} else if !has || old != queues {
+		p.Queues[topic] = queues
 		m.unsaved.Store(true)
 	}
 }
 
+// retires reports whether a registration takes a broker out of service. RocketMQ and earlier releases can show that only by
+// taking no sends.
+func (r *Registration) retires() bool {
+	for _, c := range r.Topics {
+		if c != nil && c.Perm&codec.PermWrite != 0 {
+			return false
+		}
+	}
+	return !r.staying
+}
+
 // unplace forgets a topic. p may be nil.
 func (m *RouteInfoManager) unplace(p *placement, topic string) {
-	if p != nil && p.Queues[topic] != 0 {
+	if p == nil {
+		return
+	} else if _, has := p.Queues[topic]; has {
 		delete(p.Queues, topic)
 		m.unsaved.Store(true)
 	}
@@ -143,7 +159,7 @@ func (m *RouteInfoManager) shares(topic string) map[string]liveness.Share {
 	return all
 }
 
-// placedOn returns the topics in which a broker name has queues.
+// placedOn returns the topics of a broker name, unless it is retired.
 func (m *RouteInfoManager) placedOn(name string) []string {
 	m.mu.RLock()
 	defer m.mu.RUnlock()

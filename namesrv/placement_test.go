@@ -157,3 +157,25 @@ func FuzzSavedBrokers(f *testing.F) {
 		require.Equal(t, liveness.Share{Queues: 4}, s.m.shares("T")["a"])
 	})
 }
+
+func TestReadOnlyTopicsAreRememberedUnlessTheBrokerIsRetired(t *testing.T) {
+	for name, c := range map[string]struct {
+		staying bool
+		permOfU int32
+		want    []string
+	}{
+		"one topic is read-only": {false, 6, []string{"T", "U"}},
+		"all are, and it stays":  {true, 4, []string{"T", "U"}},
+		"all are":                {false, 4, nil},
+	} {
+		s := newScript()
+		for version, perms := range [][2]int32{{6, 6}, {4, c.permOfU}} {
+			s.m.Register(&Registration{BrokerIdentity: identity("C", "a", "m", 0), Conn: 1, staying: c.staying,
+				DataVersion: body.DataVersion{Counter: int64(version)}, Topics: map[string]*body.TopicConfig{
+					"T": {Perm: perms[0], WriteQueueNums: 4}, "U": {Perm: perms[1], WriteQueueNums: 4}}}, s.now)
+		}
+		s.restart(t)
+		assert.ElementsMatch(t, c.want, s.m.placedOn("a"), name)
+		assert.Zero(t, s.m.shares("T")["a"], name)
+	}
+}

@@ -130,6 +130,7 @@ func decodeRegistration(r *rpc.Request) (*Registration, bool) {
 	}
 	reg.refers = referral.Stage(r.Cmd.Get(referral.Field))
 	reg.startMillis, _ = strconv.ParseInt(r.Cmd.Get(liveness.StartMillis), 10, 64) // Java sends none
+	reg.staying = isTrue(r.Cmd, liveness.Staying)
 	if ms := h.HeartbeatTimeoutMillis; ms != nil && *ms > 0 {
 		reg.Timeout = time.Duration(min(*ms, maxHeartbeatTimeout.Milliseconds())) * time.Millisecond
 	}

@@ -54,6 +54,7 @@ type Registration struct {
 	reach       reach
 	refers      referral.Stage // see referral.Field
 	startMillis int64          // of its process; 0: not told
+	staying     bool           // see liveness.Staying
 }
 
 // RegisterStatus is what became of a registration.
@@ -114,6 +115,7 @@ type broker struct {
 	vacancy  vacancy
 	refers   bool // it has announced a referral to its source
 	complete bool // a master has registered all its topics
+	retired  bool // see Registration.retires
 }
 
 // minID is the smallest id, 0 when there is none (as Java counts for a new broker name).
@@ -362,6 +364,9 @@ func (m *RouteInfoManager) updateTopics(b *broker, r *Registration, first, chang
 	}
 	if m.settings().DeleteTopicWithBrokerRegistration && len(r.Mappings) == 0 {
 		m.deleteMissing(b, r, eff)
+	}
+	if r.ID == codec.MasterID && len(r.Topics) > 1 { // a single topic tells nothing of the others
+		b.retired = r.retires()
 	}
 	written := 0
 	for key, c := range r.Topics {

@@ -392,6 +392,7 @@ func (r *Registrar) register(ctx context.Context, addr string, data []byte, e ex
 	}
 	req := protocol.NewRequest(codec.ReqRegisterBroker, &h)
 	req.SetInt(liveness.StartMillis, r.o.Self.StartMillis)
+	req.SetBool(liveness.Staying, !r.o.Self.Retiring.Load())
 	if r.o.Refers != nil && r.o.Refers() != "" {
 		req.Set(referral.Field, string(r.o.Refers()))
 	}

@@ -76,7 +76,7 @@ func (r *Registrar) Remembered(hurry bool) (map[string][]string, error) {
 	}, waits...)
 }
 
-// PlacedOn returns the topics in which one of those has writable queues, each with those of some name servers that say so.
+// PlacedOn returns the topics of one of those, unless it is retired, each with those of some name servers that say so.
 func (r *Registrar) PlacedOn(broker string, servers []string) (map[string][]string, error) {
 	return r.recall(servers, broker, func(resp *codec.Command, err error) (topics []string, _ error) {
 		if err == nil && resp.Get(liveness.Shares) != "" {

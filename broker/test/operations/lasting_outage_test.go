@@ -291,3 +291,21 @@ func TestNameServerThatHangsDelaysNoPrecaution(t *testing.T) {
 		requireAllSinceTheOutage(f)
 	})
 }
+
+func TestGroupOfAReadOnlyBrokerThatIsStillDownMissesNothing(t *testing.T) {
+	for name, restrict := range map[string]func(*fleet){
+		"the topic":  func(f *fleet) { f.a.CreateTopic("T", 1, codec.PermRead) },
+		"the broker": func(f *fleet) { Permitted(f, f.a.UpdateConfig("brokerPermission=4\n")) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			withOldTopic(t, func(f *fleet) {
+				restrict(f)
+				Elapse(time.Minute)
+				absences["restart"](f, func() { f.beginOnA("pulls", "pops"); f.a.HangUpAndStop() })
+				f.b.SendN("T", 0, 3)
+				Elapse(time.Minute)
+				requireAllSinceTheOutage(f)
+			})
+		})
+	}
+}

@@ -16,4 +16,6 @@ const (
 	CutOff = "cutOff"
 	// StartMillis in REGISTER_BROKER is when the broker's process started.
 	StartMillis = "startMillis"
+	// Staying in REGISTER_BROKER says that the broker is not being retired, even if none of its topics is writable.
+	Staying = "staying"
 )

@@ -12,8 +12,8 @@ import (
 // with the Share of each broker name that the name server knows or remembers.
 const Shares = "shares"
 
-// PlacedOn in such a request names a broker. The body of the response then is a JSON list of the topics in which that broker
-// has a share with queues.
+// PlacedOn in such a request names a broker. The body of the response then is a JSON list of that broker's topics, with the
+// read-only ones unless it is retired.
 const PlacedOn = "placedOn"
 
 // Share is what one broker name has of a topic.
