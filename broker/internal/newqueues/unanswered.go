@@ -12,6 +12,7 @@ import (
 
 // A broker that is down and has missed a question may know any group that has no offset here. So until it answers, or the
 // name servers forget it, every such group is owed what that answer could bring it in the topics that both brokers have.
+// Within a cluster that includes every topic that has begun here since, for it may know the groups of a deleted namesake.
 // A broker that is listed and silent may stay so for ever, so it counts only while a topic is new.
 
 // answerMillis is how long a question about a topic may be open before it counts as unanswered.
@@ -119,16 +120,26 @@ func (svc *Service) noteUnanswered(changed map[string]bool, since int64) {
 	last := svc.unanswered.Load()
 	next := &unanswered{svc.missedBy(last.brokers, since), map[string]int64{}}
 	same := maps.EqualFunc(last.brokers, next.brokers, missed.equal)
-	for _, m := range next.brokers {
-		for name := range m.topics {
-			if !svc.isOrdinary(name) {
-				continue
-			} else if same && !changed[name] {
-				next.topics[name] = last.topics[name]
-			} else if svc.o.Writable(name) == nil && (m.absence || svc.firstStoreTime(name) >= m.since) {
-				next.topics[name] = clock.Earlier(next.topics[name], m.since)
+	if len(next.brokers) > 0 {
+		for _, t := range svc.o.Topics.All() {
+			if owed, known := last.topics[t.Name]; known && same && !changed[t.Name] {
+				next.topics[t.Name] = owed
+			} else if svc.isOrdinary(t.Name) && svc.o.Writable(t.Name) == nil {
+				next.topics[t.Name] = svc.owedFor(next.brokers, t.Name)
 			}
 		}
 	}
 	svc.unanswered.Store(next)
+}
+
+// owedFor returns from when on, in ms, the questions that some brokers have missed concern a topic's messages, or 0.
+func (svc *Service) owedFor(brokers map[string]missed, name string) (since int64) {
+	for _, m := range brokers {
+		// Each broker has a topic that is named after its cluster.
+		has, near := m.topics[name] != nil, m.topics[svc.o.Config.Broker().BrokerClusterName] != nil
+		if has && m.absence || (has || near) && svc.firstStoreTime(name) >= m.since {
+			since = clock.Earlier(since, m.since)
+		}
+	}
+	return since
 }

@@ -309,3 +309,50 @@ func TestGroupOfAReadOnlyBrokerThatIsStillDownMissesNothing(t *testing.T) {
 		})
 	}
 }
+
+func TestGroupOfABrokerThatIsStillDownMissesNothingOfARecreatedTopic(t *testing.T) {
+	for name, remove := range map[string]func(*fleet){
+		"deleted during the outage": func(f *fleet) { f.a.HangUpAndStop(); f.must("topic delete", "topic=T") },
+		"deleted before it":         func(f *fleet) { f.must("topic delete", "topic=T"); f.a.HangUpAndStop() },
+	} {
+		for _, restarts := range []bool{false, true} {
+			t.Run(fmt.Sprint(name, ", ", restarts), func(t *testing.T) {
+				withOldTopic(t, func(f *fleet) {
+					f.beginOnA("pulls", "pops")
+					remove(f)
+					f.b.CreateTopic("T", 2, 6)
+					f.b.SendN("T", 0, 3)
+					if Elapse(time.Minute); restarts {
+						f.restartHoursLater()
+					}
+					requireAllSinceTheOutage(f)
+				})
+			})
+		}
+	}
+}
+
+func TestNewGroupStartsANewTopicAtTheEndUnlessABrokerOfItsClusterIsDown(t *testing.T) {
+	for name, leave := range map[string]func(*fleet){
+		"it is gone for good": func(f *fleet) { f.a.HangUpAndStop(); f.giveUpA() },
+		"it was retired":      func(f *fleet) { f.must("broker retire", "name=broker-a grace=0s"); f.a.HangUpAndStop() },
+		"it is of another cluster": func(f *fleet) {
+			s := f.setup
+			s.FS, s.Conf = vfs.NewMem(), s.Conf+"brokerName=broker-c\nbrokerClusterName=other\n"
+			c := Start(f, s)
+			Elapse(time.Minute)
+			c.HangUpAndStop()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withOldTopic(t, func(f *fleet) {
+				leave(f)
+				f.must("topic delete", "topic=T")
+				f.b.CreateTopic("T", 2, 6)
+				f.b.SendN("T", 0, 3)
+				Elapse(time.Minute)
+				require.Empty(f, beginPulling(f, "new", 0, true))
+			})
+		})
+	}
+}
