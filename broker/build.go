@@ -249,7 +249,8 @@ func (b *Broker) buildServices(h inside.Hooks, crashed bool) error {
 		Cold: b.cold, Clients: b.clients, Delivery: b.delivery, Retries: b.retries, Route: b.registrar.Route,
 		Cluster: b.cluster, Statics: b.statics, StaticQueues: b.staticQueues, PassedOver: b.passedOver, Pop: b.receive.Engine(),
 		Resets: b.resets, Roster: b.roster, OwedFrom: b.newQueues.OwedFrom, MayOwe: b.newQueues.MayOwe,
-		Refers: b.mirrors.Refers, HasReplicas: func() bool { return b.state.Logging() || b.cluster.ExpectsReplica() },
+		OwedToAll: b.newQueues.OwedToAll,
+		Refers:    b.mirrors.Refers, HasReplicas: func() bool { return b.state.Logging() || b.cluster.ExpectsReplica() },
 	})
 	b.retention = retention.New(retention.Options{
 		Clock: b.o.Clock, Log: b.log, Self: b.self, Tasks: b.tasks, Store: b.store,
@@ -330,6 +331,7 @@ func (b *Broker) buildPeers(h inside.Hooks) {
 		Stale: b.stale, GreetBroadcaster: b.resets.Greet,
 		OweTopic:   func(r insight.Reader, since int64) { b.newQueues.OweTopic(r, since) },
 		OweBacklog: func(r insight.Reader) bool { return b.newQueues.OweBacklog(r) },
+		OwedToAll:  func(topic string) int64 { return b.newQueues.OwedToAll(topic) },
 		Notify: func(c reactor.Conn, group string) error {
 			if localproxy.IsClient(c) { // gRPC consumers do not rebalance
 				return nil

@@ -11,6 +11,7 @@ import (
 	"skylark/broker/topic"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/clock"
 	"skylark/internal/shared/insight"
 )
 
@@ -135,7 +136,9 @@ func (svc *Service) keepStarts(reg *conn.Registration, added, clustered []string
 			}
 			continue
 		} else if isNew && pulls {
-			since = reg.Client.LastUpdate
+			since = clock.Earlier(reg.Client.LastUpdate, svc.o.OwedToAll(r.Topic))
+		} else if isNew { // now that it is on the roster, another broker's answer will bring it nothing
+			since = svc.o.OwedToAll(r.Topic)
 		}
 		if since == 0 {
 			continue

@@ -61,6 +61,8 @@ type Options struct {
 	// OweBacklog records that a broadcasting consumer is owed what follows its group's offsets, and reports whether there
 	// is any. It is set if OweTopic is.
 	OweBacklog func(r insight.Reader) bool
+	// OwedToAll is that of newqueues.Service. It is set if OweTopic is.
+	OwedToAll func(topic string) int64
 	// WakePulls ends a member's long polls that wait with other filters for the topics of subs. It may be nil.
 	WakePulls func(c reactor.Conn, group string, subs []*conn.Subscription)
 }

@@ -141,11 +141,15 @@ func (q *Pull) placeLite() (outcome pullOutcome, done bool) {
 // consumer cannot be told from that, since it stores an offset only after a message.
 const inheritedMillis = 3_600_000
 
-// idleSince returns from when on, in ms, the sender of a pull is owed a queue that has given it nothing so far, or 0.
+// idleSince returns from when on, in ms, the sender of a pull is owed a queue that has given it nothing so far, or 0. What a
+// broker that has not answered may know of it counts only if the pull may wait.
 func (q *Pull) idleSince() int64 {
-	since := q.svc.o.Stale.OwedSince(q.reader())
-	if since == 0 || q.isLite() || !clients.Reported(q.Conn, q.group.Name, q.topic.Name).LacksFile {
-		return since
+	since, toAll := q.svc.o.Stale.OwedSince(q.reader()), int64(0)
+	if q.MayWait {
+		toAll = q.svc.o.OwedToAll(q.topic.Name)
+	}
+	if since == 0 || toAll != 0 || q.isLite() || !clients.Reported(q.Conn, q.group.Name, q.topic.Name).LacksFile {
+		return cmp.Or(since, toAll)
 	}
 	return max(since, q.Millis-inheritedMillis)
 }
@@ -168,12 +172,12 @@ func (q *Pull) resumeIdle(since, firstPullAt int64) (_ int64, outcome pullOutcom
 	case r.ClientID == "" && q.Millis-firstPullAt < clients.HeartbeatWaitMillis:
 		_, outcome = q.refuse(codec.RespSubscriptionNotExist, awaitsHeartbeat, 0)
 		return since, outcome, true
-	case earlier != 0 && earlier <= since:
+	case r.ClientID != "" && earlier != 0 && earlier <= since:
 		since = earlier
 	case !q.MayWait:
 		return since, pullWouldWait, true
 	case r.ClientID == "": // it may be any of them
-		since = min(since, cmp.Or(table.EarliestIdle(r), never))
+		since = min(since, cmp.Or(table.EarliestIdle(r), never), cmp.Or(earlier, never))
 	case !q.svc.o.Self.IsSlave():
 		table.SetIdle(r, since)
 	}

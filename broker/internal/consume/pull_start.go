@@ -157,7 +157,7 @@ func (q *Pull) beginBroadcast(starts *clients.Starts, members *conn.Consumers) (
 		return pullWouldWait, true
 	}
 	since, lastSkipped := never, queuestart.StoredBy(st, topic, id, pull.From-1)
-	if lastSkipped >= pull.Horizon || q.relayed() || q.svc.o.Stale.OwedSince(q.reader()) != 0 {
+	if lastSkipped >= pull.Horizon || q.relayed() || q.idleSince() != 0 {
 		if since, outcome, done = q.reportedStart(pull, id); done {
 			return outcome, true
 		}
@@ -232,7 +232,7 @@ func (q *Pull) beginStatic() (outcome pullOutcome, done bool) {
 		pull.AtEnd = clients.SessionOf(q.Conn).AtEnd(queue.Topic, id, end)
 	}
 	reader, isMember := q.reader(), q.isMember(members)
-	if !q.MayWait && svc.o.Stale.OwedSince(reader) != 0 {
+	if !q.MayWait && (svc.o.Stale.OwedSince(reader) != 0 || svc.o.MayOwe(reader.Group, reader.Topic)) {
 		return pullWouldWait, true
 	}
 	since, outcome, done := q.reportedStart(pull, queue.Head.QueueID)

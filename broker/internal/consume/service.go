@@ -40,9 +40,10 @@ import (
 type Options struct {
 	// Refers, if not nil, reports whether consumers may hold messages from the source of a mirror.
 	Refers func() bool
-	// MayOwe and OwedFrom are those of newqueues.Service.
-	MayOwe   func(group, topic string) bool
-	OwedFrom func(group, topic string, queueID int32) (codec.QueueOffset, bool)
+	// MayOwe, OwedToAll and OwedFrom are those of newqueues.Service.
+	OwedToAll func(topic string) int64
+	MayOwe    func(group, topic string) bool
+	OwedFrom  func(group, topic string, queueID int32) (codec.QueueOffset, bool)
 	// HasReplicas, if not nil, reports whether this master has a slave or expects one.
 	HasReplicas func() bool
 

@@ -72,7 +72,7 @@ func (svc *Service) OwedFrom(group, name string, id int32) (at codec.QueueOffset
 			since = 0
 		}
 	}
-	if since = clock.Earlier(clock.Earlier(since, denied), svc.owedToAll(name)); since == 0 {
+	if since = clock.Earlier(clock.Earlier(since, denied), svc.owedToAll(name, true)); since == 0 {
 		return 0, false
 	}
 	at, _ = queuestart.Since(svc.o.Store, name, id, since) // an earlier offset skips nothing

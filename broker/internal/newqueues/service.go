@@ -70,6 +70,7 @@ type Service struct {
 	// inheritedBefore is 0 once this master has put its first questions. Until then, an earlier run or master may have left one
 	// open about any topic that has messages from before this time in ms.
 	inheritedBefore atomic.Int64
+	anyBehind       atomic.Bool // some peer was behind at the last listing
 
 	mu          sync.Mutex
 	changed     map[string]bool  // since the last round

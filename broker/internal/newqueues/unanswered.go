@@ -52,10 +52,14 @@ func (svc *Service) mayInherit() bool {
 	return svc.inheritedBefore.Load() != 0 && !svc.o.Self.IsSlave() && len(svc.o.Registrar.Servers()) > 0
 }
 
-// owedToAll returns from when on, in ms, every group without an offset is owed a topic's messages, or 0.
-func (svc *Service) owedToAll(name string) int64 {
+// OwedToAll is owedToAll for broadcasting consumers. A restart in a healthy cluster must not lead them back, so inherited
+// questions count only once a broker is known to have some. It may wait for the disk if MayOwe is true.
+func (svc *Service) OwedToAll(name string) int64 { return svc.owedToAll(name, svc.anyBehind.Load()) }
+
+// owedToAll returns from when on, in ms, every consumer without an offset is owed a topic's messages, or 0.
+func (svc *Service) owedToAll(name string, withInherited bool) int64 {
 	// In this order, because noteOpen ends the first condition only when it has recorded the second.
-	inherited := svc.mayInherit() && svc.firstStoreTime(name) < svc.inheritedBefore.Load()
+	inherited := withInherited && svc.mayInherit() && svc.firstStoreTime(name) < svc.inheritedBefore.Load()
 	if (inherited || svc.isOverdue(name)) && svc.isNew(name) {
 		return stale.Always
 	}

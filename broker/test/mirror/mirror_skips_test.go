@@ -10,6 +10,7 @@ import (
 
 	. "skylark/broker/internal/brokertest"
 	"skylark/codec"
+	"skylark/internal/ops"
 	"skylark/internal/shared/insight"
 	"skylark/internal/vfs"
 )
@@ -47,11 +48,22 @@ func TestBroadcastStoppedBeforeAMoveIsLedBackInARecreatedTopic(t *testing.T) {
 	})
 }
 
+// forgetBroker tells a site's name server that a broker will not return. Otherwise it counts as down.
+func forgetBroker(t *testing.T, s *Site, name string) {
+	synctest.Wait()
+	c := ops.NewClient(s.Setup.Namesrv, time.Minute)
+	defer c.Close()
+	_, err := c.Do(t.Context(), s.Namesrv,
+		ops.Request(codec.ReqWipeWritePermOfBroker, &codec.BrokerNameRequestHeader{BrokerName: name}))
+	require.NoError(t, err)
+}
+
 func TestBroadcastSkipsNothingWhenTheBrokerNameChanges(t *testing.T) {
 	for _, action := range []insight.MirrorAction{insight.PromoteMirror, insight.ForceMirror} {
 		for _, routed := range []bool{false, true} {
 			TwoSites(t, "", func(t *testing.T, source, target *Site) {
 				target.Stop()
+				forgetBroker(t, target, "broker-a")
 				other := target.Setup
 				other.FS, other.Conf = vfs.NewMem(), other.Conf+"brokerName=other\n"
 				target.Instance = Start(t, other)

@@ -16,6 +16,7 @@ import (
 	. "skylark/broker/internal/brokertest"
 	"skylark/client"
 	"skylark/codec"
+	"skylark/codec/body"
 	"skylark/internal/ops"
 	"skylark/internal/shared/liveness"
 	"skylark/internal/vfs"
@@ -353,6 +354,104 @@ func TestNewGroupStartsANewTopicAtTheEndUnlessABrokerOfItsClusterIsDown(t *testi
 				Elapse(time.Minute)
 				require.Empty(f, beginPulling(f, "new", 0, true))
 			})
+		})
+	}
+}
+
+func TestBroadcasterOfABrokerThatIsStillDownMissesNothing(t *testing.T) {
+	for event, outage := range map[string]func(*fleet, body.ConsumeType){
+		"the topic spreads": func(f *fleet, kind body.ConsumeType) {
+			f.runOnA(kind)
+			f.a.HangUpAndStop()
+			f.b.CreateTopic("T", 2, 6)
+		},
+		"the broker is away": func(f *fleet, kind body.ConsumeType) {
+			f.b.CreateTopic("T", 2, 6)
+			f.b.MustSend("T", 1, "", "old")
+			f.later()
+			Elapse(time.Minute)
+			absences["restart"](f, func() { f.runOnA(kind); f.a.HangUpAndStop() })
+		},
+		"the other hangs": func(f *fleet, kind body.ConsumeType) {
+			f.runOnA(kind)
+			f.hangsForB(f.a)
+			f.b = f.b.Restart()
+			f.b.CreateTopic("T", 2, 6)
+		},
+	} {
+		for then, wait := range map[string]func(*fleet, body.ConsumeType){
+			"minutes later": func(*fleet, body.ConsumeType) {},
+			"hours later":   func(f *fleet, _ body.ConsumeType) { f.restartHoursLater() },
+			"after a run without a pull": func(f *fleet, kind body.ConsumeType) {
+				beatAndStop(f, f.b, kind)
+				f.a = Start(f, f.a.Setup)
+				Elapse(3 * time.Minute)
+			},
+		} {
+			if event == "the other hangs" && then != "minutes later" {
+				continue // it is not down, and counts only while the topic is new
+			}
+			for _, kind := range bothKinds {
+				t.Run(fmt.Sprint(event, ", ", then, ", ", kind), func(t *testing.T) {
+					twoBrokers(t, "", func(f *fleet) {
+						outage(f, kind)
+						f.b.SendN("T", 1, 3)
+						Elapse(3 * time.Minute)
+						wait(f, kind)
+						require.Equal(f, []string{"m0", "m1", "m2"}, restarted{"c", kind, noOffset}.read(f, f.b))
+					})
+				})
+			}
+		}
+	}
+}
+
+func TestBroadcasterOfABrokerThatIsStillDownMissesNothingBeforeItsHeartbeat(t *testing.T) {
+	withOldTopic(t, func(f *fleet) {
+		absences["restart"](f, func() { f.runOnA(body.ConsumePassively); f.a.HangUpAndStop() })
+		f.b.SendN("T", 1, 3)
+		Elapse(3 * time.Minute)
+		other := startPusher(f.T, f.b, "other", body.FromLastOffset).beat()
+		other.read(nil)
+		other.pullQueue(0, 0)
+		c := startPusher(f.T, f.b, "c", body.FromLastOffset)
+		require.Equal(f, []string{"m0", "m1", "m2"}, c.read(func() { c.beat() }))
+	})
+}
+
+func TestBroadcasterKeepsItsOffsetWhileABrokerIsDown(t *testing.T) {
+	withOldTopic(t, func(f *fleet) {
+		absences["restart"](f, f.a.HangUpAndStop)
+		f.b.SendN("T", 0, 3)
+		Elapse(3 * time.Minute)
+		require.Equal(f, []string{"m2"}, Bodies(f, startPusher(f.T, f.b, "c", body.FromLastOffset).beat().pullQueue(0, 4)))
+	})
+}
+
+func TestNewBroadcasterStartsAtTheEndOnceNoBrokerIsDown(t *testing.T) {
+	for _, kind := range bothKinds {
+		withOldTopic(t, func(f *fleet) {
+			absences["restart"](f, f.a.HangUpAndStop)
+			f.b.SendN("T", 1, 3)
+			f.a = Start(f, f.a.Setup)
+			Elapse(3 * time.Minute)
+			require.Empty(f, restarted{"new", kind, noOffset}.read(f, f.b), kind)
+		})
+	}
+}
+
+func TestBroadcasterOfABrokerThatHangsMissesNothingAfterARestart(t *testing.T) {
+	for _, kind := range bothKinds {
+		twoBrokers(t, "", func(f *fleet) {
+			f.runOnA(kind)
+			f.hangsForB(f.a)
+			f.b = f.b.Restart()
+			f.b.CreateTopic("T", 2, 6)
+			f.b.SendN("T", 1, 3)
+			Elapse(5 * time.Minute)
+			f.b = f.b.Restart()
+			Elapse(time.Second)
+			require.Equal(f, []string{"m0", "m1", "m2"}, restarted{"c", kind, noOffset}.read(f, f.b), kind)
 		})
 	}
 }
