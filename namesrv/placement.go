@@ -22,7 +22,7 @@ const (
 // Unlike a route it outlasts failures, so that only a deliberate change moves a group.
 type placement struct {
 	Cluster string           `json:"cluster"`
-	Queues  map[string]int32 `json:"queues"` // by topic; 0 if it has only queues to read
+	Queues  map[string]int32 `json:"queues"` // by topic; 0 if none is writable
 
 	absentSince time.Time
 }

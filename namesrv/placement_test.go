@@ -179,3 +179,19 @@ func TestReadOnlyTopicsAreRememberedUnlessTheBrokerIsRetired(t *testing.T) {
 		assert.Zero(t, s.m.shares("T")["a"], name)
 	}
 }
+
+func TestBrokerThatIsDownKeepsADeletedTopicUntilItReturns(t *testing.T) {
+	s := newScript()
+	register := func(topics map[string]*body.TopicConfig) {
+		s.m.Register(&Registration{BrokerIdentity: identity("C", "a", "m", 0), Conn: 1, Topics: topics}, s.now)
+	}
+	c := &body.TopicConfig{Perm: 6, WriteQueueNums: 4}
+	register(map[string]*body.TopicConfig{"T": c, "U": c, "V": c, "W": c})
+	s.m.DeleteTopic("W", "")
+	s.m.ConnectionClosed(1)
+	s.m.DeleteTopic("T", "")
+	s.m.DeleteTopic("Other", "")
+	require.ElementsMatch(t, []string{"T", "U", "V"}, s.m.placedOn("a"))
+	register(map[string]*body.TopicConfig{"U": c, "V": c})
+	require.ElementsMatch(t, []string{"U", "V"}, s.m.placedOn("a"))
+}

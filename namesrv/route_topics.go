@@ -18,9 +18,12 @@ func (m *RouteInfoManager) DeleteTopic(topic, cluster string) (brokers int) {
 			brokers++
 		}
 	}
-	for _, p := range m.placements {
-		if cluster == "" || p.Cluster == cluster {
+	for name, p := range m.placements {
+		if _, has := p.Queues[topic]; has && (cluster == "" || p.Cluster == cluster) {
 			m.unplace(p, topic)
+			if b := m.brokerAddrTable[name]; b == nil || !b.hasMaster() { // it has missed the deletion, and keeps its consumers
+				p.Queues[topic] = 0
+			}
 		}
 	}
 	return brokers
