@@ -195,3 +195,17 @@ func TestBrokerThatIsDownKeepsADeletedTopicUntilItReturns(t *testing.T) {
 	register(map[string]*body.TopicConfig{"U": c, "V": c})
 	require.ElementsMatch(t, []string{"U", "V"}, s.m.placedOn("a"))
 }
+
+func TestDeletedTopicIsForgottenWhenTheMasterOfAListedSlaveReturns(t *testing.T) {
+	s, c := newScript(), &body.TopicConfig{Perm: 6, WriteQueueNums: 4}
+	s.m.Register(&Registration{BrokerIdentity: identity("C", "a", "m", 0), Conn: 1,
+		Topics: map[string]*body.TopicConfig{"T": c, "U": c, "V": c}}, s.now)
+	s.m.Register(&Registration{BrokerIdentity: identity("C", "a", "s", 1), Conn: 2,
+		Topics: map[string]*body.TopicConfig{"U": c, "V": c}}, s.now)
+	s.m.ConnectionClosed(1)
+	s.m.DeleteTopic("T", "")
+	require.ElementsMatch(t, []string{"T", "U", "V"}, s.m.placedOn("a"))
+	s.m.Register(&Registration{BrokerIdentity: identity("C", "a", "m", 0), Conn: 3,
+		Topics: map[string]*body.TopicConfig{"U": c, "V": c}}, s.now)
+	require.ElementsMatch(t, []string{"U", "V"}, s.m.placedOn("a"))
+}

@@ -22,7 +22,9 @@ func (m *RouteInfoManager) DeleteTopic(topic, cluster string) (brokers int) {
 		if _, has := p.Queues[topic]; has && (cluster == "" || p.Cluster == cluster) {
 			m.unplace(p, topic)
 			if b := m.brokerAddrTable[name]; b == nil || !b.hasMaster() { // it has missed the deletion, and keeps its consumers
-				p.Queues[topic] = 0
+				if p.Queues[topic] = 0; b != nil {
+					b.complete = false // the next master decides
+				}
 			}
 		}
 	}
