@@ -27,8 +27,12 @@ func (svc *Service) startBroadcaster(reg *conn.Registration, added []string) (ch
 		return false
 	}
 	changed = svc.keepStarts(reg, added, clustered)
+	topics := pulledTopics(reg.Client.Conn, reg.Group) // one that assigns its queues itself has no subscriptions
 	for _, sub := range svc.subscriptionsOf(reg) {
-		if t := svc.o.Topics.Get(sub.Data.Topic); t != nil {
+		topics[sub.Data.Topic] = true
+	}
+	for name := range topics {
+		if t := svc.o.Topics.Get(name); t != nil {
 			s := stale.Subscriber{Group: reg.Group, Topic: t.Name}
 			changed = svc.o.Stale.NoteBroadcasting(s, reg.Client.LastUpdate) || changed
 		}

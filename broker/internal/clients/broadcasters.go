@@ -128,7 +128,7 @@ func (svc *Service) keepStarts(reg *conn.Registration, added, clustered []string
 		since, pulls := svc.o.Stale.IdleSince(r), reg.Type == body.ConsumeActively
 		t, isNew := svc.o.Topics.Get(r.Topic), since == 0 && slices.Contains(added, r.Topic)
 		reader := insight.Reader{Group: r.Group, Topic: r.Topic, Client: r.ClientID}
-		inherits := slices.Contains(clustered, r.Topic) && (isNew || !hasPulled(reg.Client.Conn, r.Group, r.Topic)) &&
+		inherits := slices.Contains(clustered, r.Topic) && (isNew || !pulledTopics(reg.Client.Conn, r.Group)[r.Topic]) &&
 			svc.o.OweBacklog(reader)
 		if t == nil || !pulls && (inherits || isNew && svc.isClosed(r.Group, t)) {
 			if since == 0 && !reg.WithoutSub && len(r.Topic) <= codec.MaxTopicLength && !codec.IsRetryTopic(r.Topic) {

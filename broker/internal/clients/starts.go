@@ -153,14 +153,17 @@ func begunQueues(c reactor.Conn, group, topic string) (ids []int32) {
 	return ids
 }
 
-// hasPulled reports whether a broadcasting consumer has pulled a topic on a connection.
-func hasPulled(c reactor.Conn, group, topic string) (pulled bool) {
+// pulledTopics returns the topics that a broadcasting consumer has pulled on a connection.
+func pulledTopics(c reactor.Conn, group string) map[string]bool {
+	topics := map[string]bool{}
 	changeStarts(c, func(st *Starts) {
 		for queue := range st.positions {
-			pulled = pulled || queue.group == group && queue.topic == topic
+			if queue.group == group {
+				topics[queue.topic] = true
+			}
 		}
 	})
-	return pulled
+	return topics
 }
 
 // Recorded reports whether the consumer is on record as a reader of a physical queue, or no more can be noted.

@@ -222,3 +222,26 @@ func TestFirstBroadcasterGetsTheBacklogOfAGroupThatPopped(t *testing.T) {
 		require.Equal(f, []string{"waiting"}, restarted{"c", body.ConsumePassively, noOffset}.read(f, f.a))
 	})
 }
+
+// A pull consumer that assigns its queues itself names no topic in its heartbeats.
+func TestNewMemberOfAGroupThatHasBroadcastWithoutSubscriptionsGetsNoHistory(t *testing.T) {
+	twoBrokers(t, "", func(f *fleet) {
+		f.a.CreateTopic("T", 2, 6)
+		f.a.CreateGroup("all", nil)
+		leaveBacklog(f.a)
+		p, data := f.a.Dial(), Consumer(f, "all", time.Now().UnixMilli())
+		data.MessageModel, data.ConsumeType, data.ConsumeFromWhere = body.Broadcasting, body.ConsumeActively, body.FromLastOffset
+		p.Beat("c", data)
+		for range 2 {
+			p.Pulled(p.Do(PullWith("all", "T", 1, 1, func(h *codec.PullMessageHeader) {
+				h.SysFlag |= codec.PullFlagSuspend | codec.PullFlagLitePull
+			})))
+			Elapse(30 * time.Second)
+			p.Beat("c", data)
+		}
+		p.Close()
+		f.a = f.a.Restart()
+		Elapse(3 * time.Minute)
+		require.Empty(f, restarted{"new", body.ConsumePassively, noOffset}.read(f, f.a))
+	})
+}
