@@ -61,8 +61,8 @@ func (t *Table) Advance(q pop.GroupQueue, to codec.QueueOffset) {
 	}
 }
 
-// End takes the mark of a clustering group's reset and removes its entry, which would count again after a restart. It reports
-// whether there was one.
+// End takes the mark of a clustering group's reset and removes its entry, which would count again after a restart. It
+// reports whether there was one.
 func (t *Table) End(q pop.GroupQueue) (ended bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
