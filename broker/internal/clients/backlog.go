@@ -61,7 +61,7 @@ func (svc *Service) noteAllCommits() {
 }
 
 // AdoptBroadcasters is for a new master, which may have got a member's first heartbeat as a slave. The member pulls before
-// it sends another. AdoptBroadcasters does not wait.
+// it sends another. AdoptBroadcasters may wait for the disk if a group is just changing its model.
 func (svc *Service) AdoptBroadcasters() {
 	for _, group := range svc.members.Groups() {
 		members := svc.members.Get(group)

@@ -153,12 +153,12 @@ func begunQueues(c reactor.Conn, group, topic string) (ids []int32) {
 	return ids
 }
 
-// pulledTopics returns the topics that a broadcasting consumer has pulled on a connection.
+// pulledTopics returns the topics in which a broadcasting consumer has been served on a connection.
 func pulledTopics(c reactor.Conn, group string) map[string]bool {
 	topics := map[string]bool{}
 	changeStarts(c, func(st *Starts) {
-		for queue := range st.positions {
-			if queue.group == group {
+		for queue, p := range st.positions {
+			if queue.group == group && (p.hasNext || st.begun[queue]) {
 				topics[queue.topic] = true
 			}
 		}

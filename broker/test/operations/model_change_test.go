@@ -80,6 +80,16 @@ func TestFirstBroadcasterGetsTheBacklogUnderAKnownClientID(t *testing.T) {
 	})
 }
 
+func TestFirstBroadcasterGetsTheBacklogAfterARefusedPull(t *testing.T) {
+	twoBrokers(t, "", func(f *fleet) {
+		f.a.CreateTopic("T", 2, 6)
+		f.a.CreateGroup("all", nil)
+		require.Empty(f, restarted{"c", body.ConsumePassively, noOffset}.read(f, f.a))
+		leaveBacklog(f.a)
+		require.Equal(f, backlog, restarted{"c", body.ConsumeActively, noOffset}.run(f, f.a, true))
+	})
+}
+
 func TestFirstBroadcasterGetsTheBacklogOfAStaticTopic(t *testing.T) {
 	twoBrokers(t, "", func(f *fleet) {
 		Permitted(f, f.a.Do(StaticRequest(f.T, "T", 1, 2, func(_ *codec.CreateTopicRequestHeader,

@@ -211,7 +211,12 @@ const (
 )
 
 // read calls the next of its remedies after a pull that fails.
-func (c restarted) read(f *fleet, b *Instance, remedies ...func()) (got []string) {
+func (c restarted) read(f *fleet, b *Instance, remedies ...func()) []string {
+	return c.run(f, b, false, remedies...)
+}
+
+// run is read. With pullsFirst, the consumer sends its heartbeat only when a pull is refused.
+func (c restarted) run(f *fleet, b *Instance, pullsFirst bool, remedies ...func()) (got []string) {
 	p, data, created := b.Dial(), Consumer(f, "all", time.Now().UnixMilli(), "T *"), time.Now().UnixMilli()
 	defer p.Close()
 	data.MessageModel, data.ConsumeType = body.Broadcasting, c.kind
@@ -230,7 +235,9 @@ func (c restarted) read(f *fleet, b *Instance, remedies ...func()) (got []string
 		resp.Body, _ = body.Encode(info)
 		return resp
 	}
-	p.Beat(c.id, data)
+	if !pullsFirst {
+		p.Beat(c.id, data)
+	}
 	var end codec.OffsetResponseHeader
 	require.NoError(f, codec.DecodeHeader(p.Call(codec.ReqGetMaxOffset,
 		&codec.GetMaxOffsetRequestHeader{Topic: "T", QueueID: 1}, nil), &end))
@@ -244,6 +251,10 @@ func (c restarted) read(f *fleet, b *Instance, remedies ...func()) (got []string
 		if answer.Code == codec.RespSystemError && len(remedies) > 0 {
 			remedies[0]()
 			remedies = remedies[1:]
+			continue
+		} else if answer.Code == codec.RespSubscriptionNotExist && pullsFirst {
+			p.Beat(c.id, data)
+			pullsFirst = false
 			continue
 		}
 		if got, at = append(got, Bodies(f, answer)...), h.NextBeginOffset; answer.Code == codec.RespPullNotFound {
