@@ -16,14 +16,17 @@ import (
 var backlog = []string{"waiting", "sent during the deploy"}
 
 // leaveBacklog is a run of the group "all" as a clustering one, which stops before the end of queue 1.
-func leaveBacklog(b *Instance) {
+func leaveBacklog(b *Instance) { leaveBacklogFor(b, 2*time.Hour) }
+
+// leaveBacklogFor lets a time pass between the backlog's two messages.
+func leaveBacklogFor(b *Instance, pause time.Duration) {
 	b.MustSend("T", 1, "", "consumed")
 	Elapse(time.Second)
 	b.Commit("all", "T", 0, b.Store().MaxOffset("T", 0))
 	b.Commit("all", "T", 1, 0)
 	b.Commit("all", "T", 1, b.Store().MaxOffset("T", 1))
 	b.MustSend("T", 1, "", backlog[0])
-	Elapse(2 * time.Hour)
+	Elapse(pause)
 	b.MustSend("T", 1, "", backlog[1])
 	Elapse(3 * time.Minute)
 }
@@ -133,7 +136,7 @@ func TestFirstBroadcasterGetsTheBacklogIfItStartsDuringAFailover(t *testing.T) {
 				if broadcastBefore {
 					startPusher(m.T, c.A, "earlier", body.FromLastOffset).beat().Close()
 				}
-				leaveBacklog(c.A)
+				leaveBacklogFor(c.A, time.Minute)
 				first := map[*Instance]pusher{}
 				m.failOver(0, func() {
 					for _, b := range m.replicas[0] {
