@@ -126,6 +126,10 @@ func newBroker(o Options, h inside.Hooks) (*Broker, error) {
 	if err := errors.Join(defaults.Save(), b.access.Open()); err != nil {
 		return nil, errors.Join(err, b.store.Close())
 	}
+	if missedReaders {
+		b.stale.ForgetCommits()
+		b.stale.Save()
+	}
 	b.roster.TakeOver(o.Config.Store().StorePathRootDir, missedReaders && b.stale.Accounted())
 	if b.store.MaxPhyOffset() == 0 {
 		b.stale.NoteNewStore()

@@ -19,15 +19,17 @@ func (svc *Service) startBroadcaster(reg *conn.Registration, added []string) (ch
 	var clustered []string
 	for _, sub := range svc.subscriptionsOf(reg) {
 		s := stale.Subscriber{Group: reg.Group, Topic: sub.Data.Topic}
-		if svc.noteCommits(s); !svc.o.Stale.MayBroadcast(s) && !svc.o.Roster.Inherited() {
+		if svc.noteCommits(s); svc.o.Stale.Clusters(s, svc.o.Roster.Inherited()) {
 			clustered = append(clustered, s.Topic)
 		}
 	}
-	if svc.o.Self.IsSlave() {
+	if !svc.o.Self.ServesAsMaster() { // an acting master keeps its records to itself
 		return false
 	}
-	changed = svc.keepStarts(reg, added, clustered)
 	topics := pulledTopics(reg.Client.Conn, reg.Group) // one that assigns its queues itself has no subscriptions
+	changed = svc.keepStarts(reg, added, slices.DeleteFunc(clustered, func(name string) bool {
+		return topics[name] && !slices.Contains(added, name)
+	}))
 	for _, sub := range svc.subscriptionsOf(reg) {
 		topics[sub.Data.Topic] = true
 	}
@@ -44,7 +46,7 @@ func (svc *Service) startBroadcaster(reg *conn.Registration, added []string) (ch
 func (svc *Service) noteCommits(s stale.Subscriber) {
 	svc.notingCommits.Lock()
 	defer svc.notingCommits.Unlock()
-	if svc.o.Offsets.TakeCommitted(s.Group, s.Topic) && !svc.o.Self.IsSlave() {
+	if svc.o.Offsets.TakeCommitted(s.Group, s.Topic) && svc.o.Self.ServesAsMaster() {
 		svc.o.Stale.NoteClustering(s)
 	}
 }
@@ -60,8 +62,8 @@ func (svc *Service) noteAllCommits() {
 	}
 }
 
-// AdoptBroadcasters is for a new master, which may have got a member's first heartbeat as a slave. The member pulls before
-// it sends another. AdoptBroadcasters may wait for the disk if a group is just changing its model.
+// AdoptBroadcasters is for a new or acting master, which may have got a member's first heartbeat as a slave. The member
+// pulls before it sends another. AdoptBroadcasters may wait for the disk if a group is just changing its model.
 func (svc *Service) AdoptBroadcasters() {
 	for _, group := range svc.members.Groups() {
 		members := svc.members.Get(group)

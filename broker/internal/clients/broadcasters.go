@@ -115,9 +115,9 @@ func (svc *Service) subscriptionsOf(reg *conn.Registration) []*conn.Subscription
 
 // keepStarts keeps a consumer's start for its next run, wherever it may stop without an offset. That is so in a topic that
 // does not exist yet, in a new one that it may not read yet, and in those that a pull consumer has just added: Java's may
-// take its queues only 20 s after its heartbeat. In the clustered topics, one that is new or has not pulled yet starts at
-// its group's offsets. keepStarts reports whether the table of starts may have changed.
-func (svc *Service) keepStarts(reg *conn.Registration, added, clustered []string) (changed bool) {
+// take its queues only 20 s after its heartbeat. In the inherited topics, it starts at its group's offsets.
+// keepStarts reports whether the table of starts may have changed.
+func (svc *Service) keepStarts(reg *conn.Registration, added, inherited []string) (changed bool) {
 	maySkip := startsAtEnd(reg.From) || reg.From == body.FromTimestamp && reg.Type == body.ConsumePassively
 	if !maySkip || len(reg.Client.ID) > stale.MaxClientIDBytes || svc.o.OweTopic == nil {
 		return false
@@ -128,8 +128,7 @@ func (svc *Service) keepStarts(reg *conn.Registration, added, clustered []string
 		since, pulls := svc.o.Stale.IdleSince(r), reg.Type == body.ConsumeActively
 		t, isNew := svc.o.Topics.Get(r.Topic), since == 0 && slices.Contains(added, r.Topic)
 		reader := insight.Reader{Group: r.Group, Topic: r.Topic, Client: r.ClientID}
-		inherits := slices.Contains(clustered, r.Topic) && (isNew || !pulledTopics(reg.Client.Conn, r.Group)[r.Topic]) &&
-			svc.o.OweBacklog(reader)
+		inherits := slices.Contains(inherited, r.Topic) && svc.o.OweBacklog(reader)
 		if t == nil || !pulls && (inherits || isNew && svc.isClosed(r.Group, t)) {
 			if since == 0 && !reg.WithoutSub && len(r.Topic) <= codec.MaxTopicLength && !codec.IsRetryTopic(r.Topic) {
 				early = append(early, r)

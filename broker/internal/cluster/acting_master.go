@@ -123,6 +123,7 @@ func (node *Node) groupChanged(c *member.Change) {
 	}
 	node.o.Log.Warn("this slave acts as master: it delivers delayed and timed messages", "enableRemoteEscape",
 		node.o.Config.Broker().EnableRemoteEscape)
+	node.o.Services.AdoptBroadcasters()
 	if err := node.term.Load().startEngines(); err != nil {
 		node.o.Log.Error("timer not started", "err", err)
 	}

@@ -178,7 +178,7 @@ func (q *Pull) resumeIdle(since, firstPullAt int64) (_ int64, outcome pullOutcom
 		return since, pullWouldWait, true
 	case r.ClientID == "": // it may be any of them
 		since = min(since, cmp.Or(table.EarliestIdle(r), never), cmp.Or(earlier, never))
-	case !q.svc.o.Self.IsSlave():
+	case q.svc.o.Self.ServesAsMaster():
 		table.SetIdle(r, since)
 	}
 	return since, outcome, false
@@ -189,7 +189,7 @@ func (q *Pull) resumeIdle(since, firstPullAt int64) (_ int64, outcome pullOutcom
 func (q *Pull) updateIdle(starts *clients.Starts) bool {
 	id, _ := q.position()
 	since, known := starts.IdleSince(q.group.Name, q.topic.Name, id)
-	if !known || q.svc.o.Self.IsSlave() {
+	if !known || !q.svc.o.Self.ServesAsMaster() {
 		return true
 	}
 	r := q.reader()

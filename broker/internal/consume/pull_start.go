@@ -201,7 +201,7 @@ func (q *Pull) isMember(members *conn.Consumers) bool {
 
 // noteBegun ends the checks of a consumer's start in a queue. It waits if the queue was added while the consumer was away.
 func (svc *Service) noteBegun(starts *clients.Starts, starter string, r stale.Reader, isMember bool) {
-	if starts.Begun(starter, r.Topic, r.QueueID); svc.o.Self.IsSlave() {
+	if starts.Begun(starter, r.Topic, r.QueueID); !svc.o.Self.ServesAsMaster() {
 		return
 	}
 	if svc.o.Stale.ClearIdle(r); isMember { // else the topic's entry may still stand for the other queues
@@ -261,16 +261,21 @@ func (q *Pull) beginStatic() (outcome pullOutcome, done bool) {
 
 // answerStart leads the pull of a logical queue back to the first message since a time. settle may change that offset.
 func (q *Pull) answerStart(since int64, settle func(codec.QueueOffset) codec.QueueOffset) pullOutcome {
-	svc, queue, end := q.svc, q.static.queue, q.asked.offset
+	svc, queue, end, r := q.svc, q.static.queue, q.asked.offset, q.reader()
+	withBacklog := svc.o.Stale.OwesBacklog(r) && since <= svc.o.Stale.IdleSince(r)
 	return q.answerLater(func(res *Result) {
 		at := end
 		if since != never {
 			start, err := svc.staticStart(queue, since)
+			if err == nil && withBacklog {
+				at = start
+				start, err = svc.groupOffset(queue, r.Group)
+			}
 			if err != nil {
 				res.Remark, res.Cause = err.Error(), refusal.Newf(res.Code, "%v", err)
 				return
 			}
-			at = min(start, end)
+			at = min(at, start, end)
 		}
 		res.Code, res.Header = codec.RespPullRetryImmediately, codec.PullResponse{NextBeginOffset: settle(at), MaxOffset: end}
 	})

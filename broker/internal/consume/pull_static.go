@@ -172,17 +172,26 @@ func (q *Pull) leadBack() (answered bool) {
 	return true
 }
 
-// moveToGroup answers with the group's offset, in whichever segment, or else with the start of the queue.
+// groupOffset returns a group's offset, in whichever segment, or else the start of the queue. It may wait for other brokers.
+func (svc *Service) groupOffset(queue *statictopic.Queue, group string) (codec.QueueOffset, error) {
+	h := codec.QueryConsumerOffsetRequestHeader{ConsumerGroup: group, Topic: queue.Topic, SetZeroIfNotFound: new(false)}
+	at, err := svc.o.StaticQueues.ConsumerOffset(queue, h, svc.QueryOffset)
+	if err != nil {
+		if code, _ := refusal.Of(err); code == codec.RespQueryNotFound {
+			return queue.Segments[0].Start(), nil
+		}
+	}
+	return at, err
+}
+
+// moveToGroup answers with groupOffset.
 func (q *Pull) moveToGroup() pullOutcome {
-	svc, queue, from := q.svc, q.static.queue, q.asked.offset
-	h := codec.QueryConsumerOffsetRequestHeader{ConsumerGroup: q.group.Name, Topic: queue.Topic, SetZeroIfNotFound: new(false)}
+	svc, queue, group, from := q.svc, q.static.queue, q.group.Name, q.asked.offset
 	return q.answerLater(func(res *Result) {
-		at, err := svc.o.StaticQueues.ConsumerOffset(queue, h, svc.QueryOffset)
+		at, err := svc.groupOffset(queue, group)
 		if err != nil {
-			if res.Code, res.Remark = refusal.Of(err); res.Code != codec.RespQueryNotFound {
-				return
-			}
-			at = queue.Segments[0].Start()
+			res.Code, res.Remark = refusal.Of(err)
+			return
 		}
 		res.Code, res.Remark = codec.RespPullOffsetMoved, store.GetOffsetReset.String()
 		res.Header = codec.PullResponse{NextBeginOffset: at, MaxOffset: max(at, from)}

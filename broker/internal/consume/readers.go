@@ -27,6 +27,11 @@ func (svc *Service) ListReaders(topic string, owed bool) insight.Readers {
 			all.Incomplete = all.Incomplete || !codec.IsLMQ(name) && !codec.IsSystemTopic(name) && unrecorded(name)
 		}
 	}
+	for _, group := range svc.o.Offsets.GroupsOf(topic) {
+		if svc.o.Roster.HasNamed(group, topic) && svc.o.Stale.Clusters(stale.Subscriber{Group: group, Topic: topic}, inherited) {
+			all.Clustering = append(all.Clustering, group)
+		}
+	}
 	all.LacksSlave = isMaster && svc.o.Cluster.LacksSlave()
 	// Under controllers, no replica serves an unconfirmed member of a group that is known to broadcast.
 	if unheard := all.LacksSlave && !svc.o.Config.Broker().EnableControllerMode; unheard || all.Incomplete {

@@ -116,6 +116,11 @@ func (svc *Service) NoteMoves(ends map[string]map[int32]codec.QueueOffset, renam
 		if svc.o.Stale.NoteUnrecorded(topic); renamed {
 			svc.o.Stale.Add(topic, stale.Deletion{Millis: svc.o.Clock.Millis(), Renamed: queues})
 		}
+		for _, group := range svc.o.Offsets.GroupsOf(topic) { // its commits here are older than its time at the source
+			if s := (stale.Subscriber{Group: group, Topic: topic}); svc.o.Stale.Clusters(s, false) {
+				svc.o.Stale.NoteBroadcasting(s, svc.o.Clock.Millis())
+			}
+		}
 	}
 	svc.o.Stale.Save()
 }

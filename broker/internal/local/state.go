@@ -114,8 +114,11 @@ func (s *State) CheckTables() error {
 	return nil
 }
 
+// ServesAsMaster reports whether this broker is the master or acts as one.
+func (s *State) ServesAsMaster() bool { return !s.IsSlave() || s.Acting.Load() }
+
 // DeliveryPaused reports whether another replica is responsible for delayed and timed messages.
-func (s *State) DeliveryPaused() bool { return s.IsSlave() && !s.Acting.Load() }
+func (s *State) DeliveryPaused() bool { return !s.ServesAsMaster() }
 
 // Escapes reports whether this slave acts as master and sends what it would append to other brokers.
 func (s *State) Escapes() bool {

@@ -242,7 +242,7 @@ func (svc *Service) awaitInHidden(name string, ids []int32) {
 // The caller saves the table.
 func (svc *Service) OweTopic(r insight.Reader, since int64) {
 	_, ids := svc.ownQueues(r.Topic)
-	if static := svc.o.Statics.Get(r.Topic); static != nil && !svc.o.Self.IsSlave() {
+	if static := svc.o.Statics.Get(r.Topic); static != nil && svc.o.Self.ServesAsMaster() {
 		ids = slices.Collect(maps.Keys(static.HostedQueues)) // also those that have moved here
 	}
 	svc.owe([]insight.Reader{r}, ids, since)

@@ -150,12 +150,12 @@ func (svc *Service) oweBroadcastersOf(addr, name string, since int64) error {
 	for owed, readers := range unknown {
 		_, logical := svc.ownQueues(owed)
 		svc.owe(readers, logical, since)
-		if name != "" && len(logical) > 0 { // the topic has older queues, so a lack of offsets shows an heir of the client id
-			for _, r := range readers {
+		for _, r := range readers {
+			if name != "" && len(logical) > 0 { // the topic has older queues, so a lack of offsets shows an heir of the client id
 				svc.o.Stale.ClearIdle(stale.Reader{Group: r.Group, ClientID: r.Client, Topic: name}.BeforeTopic())
-				if r.Client != "" { // the offsets that its group has just got here are no backlog
-					svc.o.Stale.NoteBroadcasting(stale.Subscriber{Group: r.Group, Topic: name}, svc.o.Clock.Millis())
-				}
+			}
+			if name != "" && r.Client != "" && !slices.Contains(theirs.Clustering, r.Group) { // its offsets show no backlog
+				svc.o.Stale.NoteBroadcasting(stale.Subscriber{Group: r.Group, Topic: name}, svc.o.Clock.Millis())
 			}
 		}
 	}
@@ -185,7 +185,7 @@ func (svc *Service) listed(name string) map[insight.Reader]bool {
 // moved here continues at the offsets of its former broker.
 func (svc *Service) ownQueues(name string) (physical, logical []int32) {
 	t, static := svc.o.Topics.Get(name), svc.o.Statics.Get(name)
-	if t == nil || svc.o.Self.IsSlave() {
+	if t == nil || !svc.o.Self.ServesAsMaster() {
 		return nil, nil
 	} else if static == nil {
 		all := Range(0, t.Config.ReadQueueNums)

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"skylark/internal/clock"
 )
 
 // A broadcasting lite pull consumer has no offset in a queue that has given it no message. The table keeps the time at which
@@ -97,7 +99,7 @@ func (t *Table) SetIdle(r Reader, since int64) {
 	if since == 0 {
 		t.topics.Set(name, nil)
 	} else {
-		t.set(name, Deletion{Millis: since})
+		t.set(name, Deletion{Millis: since, Backlog: t.OwesBacklog(r)})
 		t.evictOldest(maxIdle+1, func(name string) bool { return strings.HasPrefix(name, r.prefix()) }, func(string) {})
 	}
 	t.changed(name)
@@ -135,7 +137,7 @@ func (t *Table) AddIdleEach(readers iter.Seq2[Reader, int64]) {
 	added := 0
 	for r, since := range readers {
 		if name := r.name(); t.Get(name) == nil || since < t.millisOf(name) {
-			t.set(name, Deletion{Millis: since})
+			t.set(name, Deletion{Millis: since, Backlog: t.OwesBacklog(r)})
 			t.changed(name)
 			if added++; added == maxIdle {
 				break
@@ -146,6 +148,23 @@ func (t *Table) AddIdleEach(readers iter.Seq2[Reader, int64]) {
 		t.trimIdle(idlePrefix)
 		t.trimIdle(earlyPrefix)
 	}
+}
+
+// AddBacklog is AddIdle for readers that are also owed what follows their group's offset, which another broker may have.
+func (t *Table) AddBacklog(since int64, readers []Reader) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, r := range readers {
+		t.set(r.name(), Deletion{Millis: clock.Earlier(since, t.IdleSince(r)), Backlog: true})
+		t.changed(r.name())
+	}
+	t.trimIdle(idlePrefix)
+}
+
+// OwesBacklog reports whether a reader has got nothing since AddBacklog. It does not wait.
+func (t *Table) OwesBacklog(r Reader) bool {
+	entry := t.Get(r.name())
+	return entry != nil && entry.d.Backlog
 }
 
 // trimIdle forgets the oldest entries of a kind beyond maxIdle. The caller holds mu.

@@ -55,6 +55,8 @@ type Deletion struct {
 	Committed map[string]bool `json:"committed,omitempty"`
 	// Members is by group and client id.
 	Members map[string]map[string]Member `json:"members,omitempty"`
+	// Backlog is set in the entry of a Reader; see AddBacklog.
+	Backlog bool `json:"backlog,omitempty"`
 	// Bits is the only field of an entry that is a block of a Bloom filter.
 	Bits []byte `json:"bits,omitempty"`
 }

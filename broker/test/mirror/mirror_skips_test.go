@@ -205,6 +205,25 @@ func TestOffsetInADeletedTopicKeepsNoGroupAtTheTarget(t *testing.T) {
 	})
 }
 
+// The group was clustering here before the topic became a mirror, and has long been broadcasting at the source.
+func TestCommitsFromBeforeAMirrorGiveANewBroadcasterNoHistory(t *testing.T) {
+	TwoSites(t, "", func(t *testing.T, source, target *Site) {
+		target.CreateTopic("T", 4, 6)
+		target.CreateGroup("g", nil)
+		for range 2 {
+			target.Commit("g", "T", 0, 0)
+		}
+		source.SendN("T", 0, 5)
+		source.Commit("g", "T", 0, 2)
+		source.Dial().BroadcastAs(t, "old")
+		Elapse(5 * time.Minute)
+		target.Mirror(source.Creation())
+		target.RequireHealthy()
+		target.Mirror(insight.MirrorChange{Action: insight.PromoteMirror})
+		require.Empty(t, broadcastFromEnd(target.Instance, t, "new"))
+	})
+}
+
 // The group has long been broadcasting at the source, which still has its offsets from before that.
 func TestMirroredOffsetsGiveANewBroadcasterNoHistory(t *testing.T) {
 	for _, early := range []bool{false, true} {

@@ -31,6 +31,22 @@ func leaveBacklogFor(b *Instance, pause time.Duration) {
 	Elapse(3 * time.Minute)
 }
 
+// returnFromRocketMQ restarts a broker with the lock file that RocketMQ leaves.
+func returnFromRocketMQ(b *Instance) *Instance {
+	b.HangUpAndStop()
+	require.NoError(b.T, vfs.WriteFileAtomic(b.Options.FS, "/data/lock", []byte("lock"), false))
+	return Start(b.T, b.Setup)
+}
+
+// replaceWithPair makes broker-a a master with T and the group "all", and returns its slave.
+func (f *fleet) replaceWithPair(conf string) (slave *Instance) {
+	f.a.Stop()
+	f.a, slave = f.startPair(conf, 3000)
+	f.a.CreateTopic("T", 2, 6)
+	f.a.CreateGroup("all", nil)
+	return slave
+}
+
 func TestFirstBroadcasterGetsTheBacklogOfItsClusteringGroup(t *testing.T) {
 	before := map[string]func(f *fleet, kind body.ConsumeType){
 		"at once":         func(f *fleet, _ body.ConsumeType) { leaveBacklog(f.a) },
@@ -49,6 +65,17 @@ func TestFirstBroadcasterGetsTheBacklogOfItsClusteringGroup(t *testing.T) {
 			f.restartWith(map[string]string{"lock": "lock"})
 			leaveBacklog(f.a)
 			f.a = f.a.Kill()
+		},
+		"it commits in the first seconds after RocketMQ": func(f *fleet, _ body.ConsumeType) {
+			leaveBacklog(f.a)
+			f.a = returnFromRocketMQ(f.a)
+			f.a.Commit("all", "T", 1, 1)
+		},
+		"a slave returns from RocketMQ after the last commit": func(f *fleet, _ body.ConsumeType) {
+			slave := f.replaceWithPair("")
+			leaveBacklog(f.a)
+			returnFromRocketMQ(slave)
+			Elapse(time.Minute)
 		},
 		"it stops before its first pull": func(f *fleet, kind body.ConsumeType) {
 			leaveBacklog(f.a)
@@ -107,6 +134,109 @@ func TestFirstBroadcasterGetsTheBacklogOfAStaticTopic(t *testing.T) {
 		Elapse(3 * time.Minute)
 		require.Equal(f, []string{"waiting"}, restarted{"c", body.ConsumePassively, noOffset}.read(f, f.a))
 	})
+}
+
+// clusterThenMove leaves the group "all" after the first message of a static queue, which then moves to broker-b.
+func clusterThenMove(f *fleet, beforeTheMove func()) *StaticCluster {
+	c := StaticClusterOf(f.T, f.a, f.b)
+	f.a.CreateGroup("all", nil)
+	c.Send(f.a, "consumed")
+	f.a.Commit("all", "T", 1, 1)
+	c.Send(f.a, backlog[0])
+	Elapse(2 * time.Hour)
+	beforeTheMove()
+	c.BeginMove(f.a, f.b)
+	c.Place(f.b, 100)
+	c.Send(f.b, backlog[1])
+	Elapse(3 * time.Minute)
+	return c
+}
+
+func TestFirstBroadcasterGetsTheBacklogFromBeforeAMove(t *testing.T) {
+	for _, kind := range bothKinds {
+		run := func(name string, test func(f *fleet, first restarted)) {
+			t.Run(fmt.Sprint(name, ", ", kind), func(t *testing.T) {
+				twoBrokers(t, "", func(f *fleet) {
+					clusterThenMove(f, func() {})
+					test(f, restarted{"c", kind, noOffset})
+					Elapse(3 * time.Minute)
+					require.Empty(f, restarted{"later", kind, noOffset}.read(f, f.b))
+				})
+			})
+		}
+		run("at once", func(f *fleet, first restarted) { require.Equal(f, backlog, first.read(f, f.b)) })
+		run("it stops before its first pull", func(f *fleet, first restarted) {
+			beatAndStop(f, f.b, kind)
+			f.b = f.b.Kill()
+			Elapse(3 * time.Minute)
+			require.Equal(f, backlog, first.read(f, f.b))
+		})
+		run("the group has finished the former broker", func(f *fleet, first restarted) {
+			f.b.CreateGroup("all", nil)
+			f.b.Commit("all", "T", 1, 100)
+			require.Equal(f, backlog[1:], first.read(f, f.b))
+		})
+	}
+}
+
+func TestFirstBroadcasterWaitsForTheBrokerThatHasItsBacklog(t *testing.T) {
+	twoBrokers(t, "", func(f *fleet) {
+		clusterThenMove(f, func() {})
+		f.a.HangUpAndStop()
+		first, refusals := startPusher(f.T, f.b, "c", body.FromLastOffset).beat(), 0
+		require.Equal(f, backlog[:1], first.read(func() {
+			refusals++
+			f.a = Start(f.T, f.a.Setup)
+			Elapse(time.Minute)
+		}))
+		require.Equal(f, 1, refusals)
+	})
+}
+
+func TestNewMemberOfAGroupThatHasLongBroadcastGetsNoHistoryAfterAMove(t *testing.T) {
+	twoBrokers(t, "", func(f *fleet) {
+		clusterThenMove(f, func() { require.Equal(f, backlog[:1], restarted{"c", body.ConsumePassively, noOffset}.read(f, f.a)) })
+		require.Empty(f, restarted{"new", body.ConsumePassively, noOffset}.read(f, f.b))
+	})
+}
+
+func TestFirstBroadcasterOfANewGroupNeedsNoFormerBroker(t *testing.T) {
+	twoBrokers(t, "", func(f *fleet) {
+		c := StaticClusterOf(f.T, f.a, f.b)
+		c.Send(f.a, "old")
+		c.BeginMove(f.a, f.b)
+		c.Place(f.b, 100)
+		c.Send(f.b, "old too")
+		Elapse(2 * time.Hour)
+		f.a.HangUpAndStop()
+		require.Empty(f, restarted{"c", body.ConsumePassively, noOffset}.read(f, f.b))
+	})
+}
+
+func TestFirstBroadcasterGetsTheBacklogFromAnActingMaster(t *testing.T) {
+	start := func(test func(f *fleet, slave *Instance, act func())) func(*testing.T) {
+		return func(t *testing.T) {
+			twoBrokers(t, "", func(f *fleet) {
+				slave := f.replaceWithPair("enableSlaveActingMaster=true\nslaveReadEnable=true\n")
+				leaveBacklogFor(f.a, time.Minute)
+				f.a.HangUpAndStop()
+				test(f, slave, func() { Elapse(43 * time.Second); require.True(f, slave.Self.Acting.Load()) })
+				Elapse(3 * time.Minute)
+				require.Empty(f, restarted{"later", body.ConsumePassively, noOffset}.read(f, slave))
+			})
+		}
+	}
+	for _, kind := range bothKinds {
+		t.Run(string(kind), start(func(f *fleet, slave *Instance, act func()) {
+			act()
+			require.Equal(f, backlog, restarted{"c", kind, noOffset}.read(f, slave))
+		}))
+	}
+	t.Run("its heartbeat comes before the slave acts", start(func(f *fleet, slave *Instance, act func()) {
+		first := startPusher(f.T, slave, "c", body.FromLastOffset).beat()
+		act()
+		require.Equal(f, backlog, first.read(nil))
+	}))
 }
 
 func TestFirstBroadcasterGetsTheBacklogAcrossFailovers(t *testing.T) {
@@ -206,6 +336,20 @@ func TestNewMemberOfAGroupThatHasLongBroadcastGetsNoHistory(t *testing.T) {
 	}
 }
 
+// The commits from before the store's time with RocketMQ do not show what the group has done there.
+func TestNewMemberOfAGroupThatMayHaveBroadcastUnderRocketMQGetsNoHistory(t *testing.T) {
+	for _, pause := range []time.Duration{0, time.Minute} {
+		twoBrokers(t, "", func(f *fleet) {
+			f.a.CreateTopic("T", 2, 6)
+			f.a.CreateGroup("all", nil)
+			leaveBacklog(f.a)
+			f.a = returnFromRocketMQ(f.a)
+			Elapse(pause)
+			require.Empty(f, restarted{"new", body.ConsumePassively, noOffset}.read(f, f.a))
+		})
+	}
+}
+
 func TestFirstBroadcasterGetsTheBacklogOfABrokerThatWasAway(t *testing.T) {
 	twoBrokers(t, "", func(f *fleet) {
 		for _, b := range []*Instance{f.a, f.b} {
@@ -220,6 +364,47 @@ func TestFirstBroadcasterGetsTheBacklogOfABrokerThatWasAway(t *testing.T) {
 		Elapse(time.Minute)
 		require.Equal(f, backlog, restarted{"c", body.ConsumePassively, noOffset}.read(f, f.b))
 	})
+}
+
+// The group has no offsets on the broker, which owes it messages all the same.
+func TestFirstBroadcasterGetsTheBacklogOfAGroupThatHasNotReadTheQueue(t *testing.T) {
+	for name, change := range map[string]func(*fleet) *Instance{
+		"it began while the broker was away": func(f *fleet) *Instance {
+			f.b.CreateTopic("T", 2, 6)
+			f.b.MustSend("T", 1, "", "old")
+			Elapse(2 * time.Hour)
+			f.b.HangUpAndStop()
+			leaveBacklog(f.a)
+			f.b = Start(f.T, f.b.Setup)
+			return f.b
+		},
+		"the topic is made again": func(f *fleet) *Instance {
+			leaveBacklog(f.a)
+			f.a.MustCall(codec.ReqDeleteTopicInBroker, &codec.TopicRequestHeader{Topic: "T"}, nil)
+			f.a.CreateTopic("T", 2, 6)
+			return f.a
+		},
+		"it has broadcast before, and the topic spreads": func(f *fleet) *Instance {
+			require.Empty(f, restarted{"earlier", body.ConsumePassively, noOffset}.read(f, f.a))
+			leaveBacklog(f.a)
+			f.b.CreateTopic("T", 2, 6)
+			return f.b
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			twoBrokers(t, "", func(f *fleet) {
+				f.a.CreateTopic("T", 2, 6)
+				f.a.CreateGroup("all", nil)
+				b := change(f)
+				for _, text := range backlog {
+					Elapse(time.Minute)
+					b.MustSend("T", 1, "", text)
+				}
+				Elapse(2 * time.Hour)
+				require.Equal(f, backlog, restarted{"c", body.ConsumePassively, noOffset}.read(f, b))
+			})
+		})
+	}
 }
 
 func TestFirstBroadcasterGetsTheBacklogOfAGroupThatPopped(t *testing.T) {
