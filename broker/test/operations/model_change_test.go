@@ -15,8 +15,11 @@ import (
 
 var backlog = []string{"waiting", "sent during the deploy"}
 
+// overAnHour outlasts the hour in which a topic is new, and that which a consumer without an offset file gets anyway.
+const overAnHour = 65 * time.Minute
+
 // leaveBacklog is a run of the group "all" as a clustering one, which stops before the end of queue 1.
-func leaveBacklog(b *Instance) { leaveBacklogFor(b, 2*time.Hour) }
+func leaveBacklog(b *Instance) { leaveBacklogFor(b, overAnHour) }
 
 // leaveBacklogFor lets a time pass between the backlog's two messages.
 func leaveBacklogFor(b *Instance, pause time.Duration) {
@@ -143,7 +146,7 @@ func clusterThenMove(f *fleet, beforeTheMove func()) *StaticCluster {
 	c.Send(f.a, "consumed")
 	f.a.Commit("all", "T", 1, 1)
 	c.Send(f.a, backlog[0])
-	Elapse(2 * time.Hour)
+	Elapse(overAnHour)
 	beforeTheMove()
 	c.BeginMove(f.a, f.b)
 	c.Place(f.b, 100)
@@ -207,7 +210,7 @@ func TestFirstBroadcasterOfANewGroupNeedsNoFormerBroker(t *testing.T) {
 		c.BeginMove(f.a, f.b)
 		c.Place(f.b, 100)
 		c.Send(f.b, "old too")
-		Elapse(2 * time.Hour)
+		Elapse(overAnHour)
 		f.a.HangUpAndStop()
 		require.Empty(f, restarted{"c", body.ConsumePassively, noOffset}.read(f, f.b))
 	})
@@ -372,7 +375,7 @@ func TestFirstBroadcasterGetsTheBacklogOfAGroupThatHasNotReadTheQueue(t *testing
 		"it began while the broker was away": func(f *fleet) *Instance {
 			f.b.CreateTopic("T", 2, 6)
 			f.b.MustSend("T", 1, "", "old")
-			Elapse(2 * time.Hour)
+			Elapse(overAnHour)
 			f.b.HangUpAndStop()
 			leaveBacklog(f.a)
 			f.b = Start(f.T, f.b.Setup)
@@ -400,7 +403,7 @@ func TestFirstBroadcasterGetsTheBacklogOfAGroupThatHasNotReadTheQueue(t *testing
 					Elapse(time.Minute)
 					b.MustSend("T", 1, "", text)
 				}
-				Elapse(2 * time.Hour)
+				Elapse(overAnHour)
 				require.Equal(f, backlog, restarted{"c", body.ConsumePassively, noOffset}.read(f, b))
 			})
 		})
