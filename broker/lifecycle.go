@@ -58,6 +58,7 @@ func (b *Broker) Start() error {
 	b.tasks.Every(passedover.NoteInterval, func() { b.passedOver.NoteFilters(!b.self.IsSlave() && !b.cluster.Standby()) })
 	b.tasks.Go(b.consume.KeepRoster)
 	b.tasks.Go(b.newQueues.Run)
+	b.tasks.Go(b.newQueues.KeepDenials)
 	b.clients.Start()
 	b.access.Start(b.tasks)
 	b.cluster.StartKeyExchange()

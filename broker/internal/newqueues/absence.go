@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"skylark/broker/internal/stale"
+	"skylark/broker/internal/tasks"
 	"skylark/codec"
 	"skylark/internal/chans"
 	"skylark/internal/clock"
@@ -50,10 +51,37 @@ func (svc *Service) Returned(since int64) {
 // deniedSince returns the time in ms of a subscriber's first denial, or 0. Each replica group has its own policies, so a
 // group may begin on the others while this one denies it. It must then start where the queues ended at its first attempt.
 func (svc *Service) deniedSince(s stale.Subscriber) int64 {
-	if since := svc.o.Access.DeniedSince(s.Group, s.Topic); since != 0 && svc.isOrdinary(s.Topic) {
+	if since := svc.o.Access.DeniedSince(s.Group, s.Topic, svc.o.Stale.Denials(s)); since != 0 && svc.isOrdinary(s.Topic) {
 		return since
 	}
 	return 0
+}
+
+// KeepDenials stores the denials for the next master until the broker stops: at once, but at most once a second. Each minute
+// it drops the expired ones, and stores those that this replica has noted as a slave.
+func (svc *Service) KeepDenials() {
+	t, stop := svc.o.Clock.NewTicker(time.Minute), svc.o.Tasks.Stopping()
+	defer t.Stop()
+	for running := true; running; {
+		select {
+		case <-stop:
+			running = false
+		case <-t.C():
+		case <-svc.o.Access.DenialNoted():
+		}
+		svc.storeDenials("")
+		pause := svc.o.Clock.NewTicker(time.Second)
+		tasks.Tick(pause, stop)
+		pause.Stop()
+	}
+}
+
+// storeDenials also drops those of a deleted group unless that is "".
+func (svc *Service) storeDenials(deleted string) {
+	if !svc.o.Self.IsSlave() {
+		svc.o.Stale.UpdateDenials(svc.o.Clock.Millis(), deleted, svc.o.Access.Denials)
+		svc.o.Stale.Save()
+	}
 }
 
 // MayOwe reports whether OwedFrom can have an offset for a group. It does not wait.
@@ -84,7 +112,7 @@ func (svc *Service) Forget(group string) {
 	svc.o.Access.ForgetDenials(group)
 	svc.o.Stale.ForgetOffsets(group)
 	svc.o.Stale.StopAwaiting(func(s stale.Subscriber) bool { return s.Group == group })
-	svc.o.Stale.Save()
+	svc.storeDenials(group)
 }
 
 // updateAbsence notes an absence unless since is 0. It includes an earlier one that a broker has not answered for.

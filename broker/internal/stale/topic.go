@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"skylark/codec"
+	"skylark/internal/shared/access"
 )
 
 // maxMembers bounds the broadcasting consumers of one group that are recorded. A forgotten one may get messages again.
@@ -57,6 +58,8 @@ type Deletion struct {
 	Members map[string]map[string]Member `json:"members,omitempty"`
 	// Backlog is set in the entry of a Reader; see AddBacklog.
 	Backlog bool `json:"backlog,omitempty"`
+	// Denials is the only field of an entry for a denied Subscriber, and has one for each user.
+	Denials []access.Denial `json:"denials,omitempty"`
 	// Bits is the only field of an entry that is a block of a Bloom filter.
 	Bits []byte `json:"bits,omitempty"`
 }

@@ -2,6 +2,7 @@ package access
 
 import (
 	"cmp"
+	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
@@ -10,21 +11,22 @@ import (
 
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/chans"
 	"skylark/internal/clock"
 	"skylark/internal/protocol"
 	"skylark/internal/shared/acl"
 )
 
 // A server remembers the authenticated consumers that it has denied: for the diagnosis, and because a group may begin on
-// other replica groups meanwhile. The entries stay in memory, because a user without rights must not store anything.
+// other replica groups meanwhile. A master also stores them, as Denials, for its successors.
 
 const (
-	// These bound the attempts that are remembered.
-	maxDenied, maxDeniedPerUser = 16384, 4096
+	// MaxDenied and MaxDeniedPerUser bound the attempts that are remembered.
+	MaxDenied, MaxDeniedPerUser = 16384, 4096
 	// These bound the attempts of which a proxy tells the brokers at a time.
 	maxRelayed, maxRelayedPerUser = 256, 4
-	// deniedFor is how long an attempt is remembered, and stillDenied how long it counts as going on: two heartbeats.
-	deniedFor, stillDenied = time.Hour, time.Minute
+	// DeniedFor is how long an attempt is remembered, and stillDenied how long it counts as going on: two heartbeats.
+	DeniedFor, stillDenied = time.Hour, time.Minute
 	// fieldDeniedFor marks a proxy's report of an attempt. It has the ms since attempt.began, or 0.
 	fieldDeniedFor = "skylarkDeniedFor"
 )
@@ -34,6 +36,7 @@ type denials struct {
 	attempts map[subscriber][]attempt // one for each user
 	users    map[string]int           // how many attempts each has
 	count    int
+	noted    chan struct{}
 }
 
 // subscriber has no topic if the request has named only a group.
@@ -112,11 +115,12 @@ func (c *Caller) remember(group, topic string, a attempt) {
 	a.caller = new(*c)
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	chans.Notify(d.noted)
 	list := d.attempts[who]
 	if i := slices.IndexFunc(list, func(old attempt) bool { return old.caller.name == c.name }); i >= 0 {
 		a.began, a.relayed = clock.Earlier(a.began, list[i].began), a.relayed && list[i].relayed
 		list[i] = a
-	} else if d.count < maxDenied && d.users[c.name] < maxDeniedPerUser {
+	} else if d.count < MaxDenied && d.users[c.name] < MaxDeniedPerUser {
 		d.attempts[who], d.users[c.name], d.count = append(list, a), d.users[c.name]+1, d.count+1
 	}
 }
@@ -156,7 +160,7 @@ func (d *denials) sweep(forget func(subscriber, attempt) bool) {
 }
 
 func (s *Service) expireDenials() {
-	oldest := s.o.Clock.Millis() - deniedFor.Milliseconds()
+	oldest := s.o.Clock.Millis() - DeniedFor.Milliseconds()
 	s.denied.sweep(func(_ subscriber, a attempt) bool { return a.last < oldest })
 }
 
@@ -165,12 +169,39 @@ func (s *Service) ForgetDenials(group string) {
 	s.denied.sweep(func(who subscriber, _ attempt) bool { return who.group == group })
 }
 
+// Denial is what a master stores of an attempt.
+type Denial struct {
+	Group, Topic string     `json:"-"`
+	User         string     `json:"user"`
+	Addr         netip.Addr `json:"addr"`
+	Began        int64      `json:"began"`
+	Last         int64      `json:"last"`
+}
+
+// DenialNoted signals, to one receiver, that Denials may have more.
+func (s *Service) DenialNoted() <-chan struct{} { return s.denied.noted }
+
+// Denials lists the attempts that have named a topic and a valid group.
+func (s *Service) Denials() (list []Denial) {
+	for who, a := range s.denied.all {
+		list = append(list, Denial{who.group, who.topic, a.caller.name, a.caller.addr, a.began, a.last})
+	}
+	return slices.DeleteFunc(list, func(d Denial) bool { return d.Topic == "" || codec.ValidateGroup(d.Group) != nil })
+}
+
 // DeniedSince returns the time in ms at which a clustering consumer was first kept from beginning a topic, or 0. What only
-// proxies have denied counts once that user has the rights, so that another tenant cannot move a group's start.
-func (s *Service) DeniedSince(group, topic string) (first int64) {
+// proxies have denied, or only the stored Denials say, counts once that user has the rights, so that another tenant cannot
+// move a group's start.
+func (s *Service) DeniedSince(group, topic string, stored []Denial) (first int64) {
 	s.denied.mu.Lock()
 	list := slices.Clone(s.denied.attempts[subscriber{group, topic}])
 	s.denied.mu.Unlock()
+	for _, d := range stored {
+		if a := s.state.Load().accounts[d.User]; a != nil {
+			list = append(list, attempt{caller: &Caller{svc: s, name: d.User, key: a.key, addr: d.Addr},
+				began: d.Began, relayed: true})
+		}
+	}
 	for _, a := range list {
 		if !a.relayed || a.caller.Consume(topic, group) == nil {
 			first = clock.Earlier(first, a.began)

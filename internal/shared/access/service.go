@@ -89,7 +89,7 @@ func newService(o Options) *Service {
 	s := &Service{o: o, Audit: &Audit{clock: o.Clock, log: o.Log.With("part", "audit").Handler(), denied: o.Denied}}
 	s.o.Log = o.Log.With("part", "access")
 	s.state.Store(&snapshot{})
-	s.denied.attempts, s.denied.users = map[subscriber][]attempt{}, map[string]int{}
+	s.denied.attempts, s.denied.users, s.denied.noted = map[subscriber][]attempt{}, map[string]int{}, make(chan struct{}, 1)
 	return s
 }
 
