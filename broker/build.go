@@ -290,7 +290,7 @@ func (b *Broker) buildCluster(h inside.Hooks, crashed bool) (err error) {
 			Roster: b.roster},
 		Services: cluster.Services{Delivery: b.delivery, Produce: b.produce, Receive: b.receive, Escape: b.escape,
 			RestartConsumers: b.clients.RestartConsumers, DescribeMember: b.clients.DescribeMember, Horizons: b.horizons,
-			Elected: func() { b.passedOver.ExpectFilters(); b.newQueues.Returned(b.o.Clock.Millis()) },
+			Elected: func() { b.passedOver.ExpectFilters(); b.newQueues.Elected() },
 			Mirrors: b.mirrors, Durable: b.durable, QueuedSends: func() int { return b.remoting.QueuedSends() },
 			WakePolls:                b.wakePolls,
 			AdoptBroadcasters:        b.clients.AdoptBroadcasters,

@@ -48,6 +48,13 @@ func (svc *Service) Returned(since int64) {
 	chans.Notify(svc.wake)
 }
 
+// Elected is told that this replica is about to serve as the master. It does not wait.
+func (svc *Service) Elected() {
+	now := svc.o.Clock.Millis()
+	svc.began.Store(now)
+	svc.Returned(now)
+}
+
 // deniedSince returns the time in ms of a subscriber's first denial, or 0. Each replica group has its own policies, so a
 // group may begin on the others while this one denies it. It must then start where the queues ended at its first attempt.
 func (svc *Service) deniedSince(s stale.Subscriber) int64 {
@@ -87,8 +94,8 @@ func (svc *Service) storeDenials(deleted string) {
 // MayOwe reports whether OwedFrom can have an offset for a group. It does not wait.
 func (svc *Service) MayOwe(group, name string) bool {
 	s := stale.Subscriber{Group: group, Topic: name}
-	return svc.o.Stale.Awaits(s) || svc.deniedSince(s) != 0 || svc.unanswered.Load().topics[name] != 0 || svc.mayInherit() ||
-		svc.isOverdue(name)
+	return svc.o.Stale.Awaits(s) || svc.deniedSince(s) != 0 || svc.unanswered.Load().topics[name] != 0 ||
+		svc.uninformedSince() != 0 || svc.isOverdue(name)
 }
 
 // OwedFrom returns where a group without an offset begins a queue in place of its end. It may wait for the disk.

@@ -3,7 +3,6 @@ package newqueues
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"math"
 	"slices"
 
@@ -46,7 +45,6 @@ func (svc *Service) checkBrokers(wasAbsent bool, listed func()) (failure error) 
 		return nil
 	}
 	svc.noteReturns(others)
-	svc.anyBehind.Store(slices.ContainsFunc(slices.Collect(maps.Values(svc.peers)), func(p *peer) bool { return p.behind }))
 	listed()
 	settled := wasAbsent && svc.isSettled()
 	unrelated := map[string]bool{svc.o.Config.Broker().BrokerClusterName: false}

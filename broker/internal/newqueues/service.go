@@ -10,7 +10,6 @@ import (
 	"cmp"
 	"log/slog"
 	"maps"
-	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -63,14 +62,13 @@ type Options struct {
 
 // Service asks in the background, so that no broker's failure delays the creation of a topic.
 type Service struct {
-	o    Options
-	wake chan struct{}
+	o            Options
+	wake, recall chan struct{}
 
 	unanswered atomic.Pointer[unanswered] // never nil
-	// inheritedBefore is 0 once this master has put its first questions. Until then, an earlier run or master may have left one
-	// open about any topic that has messages from before this time in ms.
-	inheritedBefore atomic.Int64
-	anyBehind       atomic.Bool // some peer was behind at the last listing
+	// began is when this replica became the master, in ms. It is 0 once the master has put its first questions and knows which
+	// brokers are down, so that unanswered is complete.
+	began atomic.Int64
 
 	mu          sync.Mutex
 	changed     map[string]bool  // since the last round
@@ -82,15 +80,16 @@ type Service struct {
 	peers    map[string]*peer    // by broker name
 	absence  *absence            // the last one, for newFor after it
 	answered map[string]bool     // the brokers that have had no question left at some time since then
+	listedIn int64               // the last value of began at which a round has listed the brokers; 0 on a slave
 	failing  bool
 }
 
 // New returns a Service, which does nothing until Run.
 func New(o Options) *Service {
 	svc := &Service{o: o, wake: make(chan struct{}, 1), changed: map[string]bool{}, open: map[string][]string{},
-		peers: map[string]*peer{}, answered: map[string]bool{}, came: map[string]int64{}}
+		peers: map[string]*peer{}, answered: map[string]bool{}, came: map[string]int64{}, recall: make(chan struct{}, 1)}
 	svc.unanswered.Store(new(unanswered))
-	svc.inheritedBefore.Store(o.Clock.Millis())
+	svc.began.Store(o.Clock.Millis())
 	return svc
 }
 
@@ -111,6 +110,8 @@ func (svc *Service) Changed(topics []*topic.Topic) {
 func (svc *Service) Run() {
 	t := svc.o.Clock.NewTicker(interval)
 	defer t.Stop()
+	recalled := make(chan map[string][]string)
+	svc.o.Tasks.Go(func() { svc.recallBrokers(recalled) })
 	for {
 		select {
 		case <-svc.o.Tasks.Stopping():
@@ -119,6 +120,10 @@ func (svc *Service) Run() {
 			svc.round(false)
 		case <-t.C():
 			svc.round(true)
+		case remembered := <-recalled:
+			if svc.listedIn != 0 {
+				svc.noteUnanswered(nil, 0, remembered, true)
+			}
 		}
 	}
 }
@@ -128,17 +133,20 @@ func (svc *Service) round(periodic bool) {
 	changed, absentSince := svc.changed, svc.absentSince
 	svc.changed, svc.absentSince = map[string]bool{}, 0
 	svc.mu.Unlock()
-	listed := false
-	defer func() { svc.noteOpen(listed) }()
+	defer svc.noteOpen()
+	began := svc.began.Load()
 	if svc.o.Self.IsSlave() || svc.o.Self.CheckTables() != nil || len(svc.o.Registrar.Servers()) == 0 {
 		clear(svc.open)
 		clear(svc.peers)
 		clear(svc.answered)
-		svc.absence = nil
+		svc.absence, svc.listedIn = nil, 0
 		svc.unanswered.Store(new(unanswered))
-		svc.inheritedBefore.Store(math.MaxInt64)
+		svc.began.CompareAndSwap(began, svc.o.Clock.Millis()) // name servers may be configured later
 		svc.stopAwaitingEveryone()
 		return
+	}
+	if began != 0 && began != svc.listedIn { // clients with cached routes need no registration
+		absentSince = clock.Earlier(absentSince, began)
 	}
 	svc.updateAbsence(absentSince)
 	maps.DeleteFunc(changed, func(name string, _ bool) bool { return !svc.isNew(name) })
@@ -155,20 +163,22 @@ func (svc *Service) round(periodic bool) {
 	checks := periodic || since != 0
 	if checks {
 		failure = svc.checkBrokers(svc.absence != nil && (periodic || absentSince != 0), func() {
-			if listed = true; since != 0 {
-				svc.noteUnanswered(changed, since)
+			if svc.listedIn = cmp.Or(began, svc.listedIn); since != 0 {
+				remembered, _ := svc.o.Registrar.Remembered(true) // recallBrokers asks again
+				svc.noteUnanswered(changed, since, remembered, false)
 			}
 		})
 	}
 	due := maps.Keys(changed) // a silent broker would otherwise delay each new topic
-	if periodic || svc.inheritedBefore.Load() != 0 {
+	if periodic || began != 0 {
 		due = maps.Keys(svc.open)
 	}
 	failure = cmp.Or(svc.askAbout(due), failure)
 	failure = cmp.Or(failure, svc.askForEarly(len(changed) > 0, periodic))
 	svc.noteAsked(since)
 	if checks {
-		svc.noteUnanswered(changed, 0)
+		svc.noteUnanswered(changed, 0, nil, false)
+		chans.Notify(svc.recall)
 	}
 	if failure != nil && !svc.failing && svc.o.Registrar.Context().Err() == nil {
 		svc.o.Log.Warn("the consumer groups on other brokers are not known yet; "+

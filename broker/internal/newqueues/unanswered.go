@@ -14,6 +14,7 @@ import (
 // name servers forget it, every such group is owed what that answer could bring it in the topics that both brokers have.
 // Within a cluster that includes every topic that has begun here since, for it may know the groups of a deleted namesake.
 // A broker that is listed and silent may stay so for ever, so it counts only while a topic is new.
+// A new master knows none of this at first. It goes by the time that the last one has stored, and by its own start.
 
 // answerMillis is how long a question about a topic may be open before it counts as unanswered.
 const answerMillis = 500
@@ -29,14 +30,14 @@ type unanswered struct {
 
 // missed is the questions that a broker has left open.
 type missed struct {
-	since   int64               // ms
-	absence bool                // they include that about this master's last absence, which concerns the older topics too
-	topics  map[string][]string // see Registrar.PlacedOn
-	named   time.Time           // when a name server last listed them
+	since   int64     // ms
+	absence bool      // they include that about this master's last absence, which concerns the older topics too
+	topics  []string  // in order
+	named   time.Time // when a name server last listed them
 }
 
 func (m missed) equal(other missed) bool {
-	return m.since == other.since && m.absence == other.absence && maps.EqualFunc(m.topics, other.topics, slices.Equal)
+	return m.since == other.since && m.absence == other.absence && slices.Equal(m.topics, other.topics)
 }
 
 // isOverdue reports whether the question about a topic is unanswered at a broker that is listed. It does not wait.
@@ -47,28 +48,36 @@ func (svc *Service) isOverdue(name string) bool {
 	return open && svc.o.Clock.Millis()-came >= answerMillis
 }
 
-// mayInherit reports whether this master has yet to put its first questions, and has somebody to ask. It does not wait.
-func (svc *Service) mayInherit() bool {
-	return svc.inheritedBefore.Load() != 0 && !svc.o.Self.IsSlave() && len(svc.o.Registrar.Servers()) > 0
-}
-
-// OwedToAll is owedToAll for broadcasting consumers. A restart in a healthy cluster must not lead them back, so inherited
-// questions count only once a broker is known to have some. It may wait for the disk if MayOwe is true.
-func (svc *Service) OwedToAll(name string) int64 { return svc.owedToAll(name, svc.anyBehind.Load()) }
-
-// owedToAll returns from when on, in ms, every consumer without an offset is owed a topic's messages, or 0.
-func (svc *Service) owedToAll(name string, withInherited bool) int64 {
-	// In this order, because noteOpen ends the first condition only when it has recorded the second.
-	inherited := withInherited && svc.mayInherit() && svc.firstStoreTime(name) < svc.inheritedBefore.Load()
-	if (inherited || svc.isOverdue(name)) && svc.isNew(name) {
-		return stale.Always
+// uninformedSince returns Service.began, or 0 if this broker has nobody to ask. It does not wait.
+func (svc *Service) uninformedSince() int64 {
+	if began := svc.began.Load(); began != 0 && !svc.o.Self.IsSlave() && len(svc.o.Registrar.Servers()) > 0 {
+		return began
 	}
-	return svc.unanswered.Load().topics[name]
+	return 0
 }
 
-// noteOpen ends a round, and leaves in came the topics whose questions are open or yet to be put. listed says that
-// the round has learned which brokers to ask.
-func (svc *Service) noteOpen(listed bool) {
+// OwedToAll is owedToAll for broadcasting consumers. It may wait for the disk if MayOwe is true.
+func (svc *Service) OwedToAll(name string) int64 { return svc.owedToAll(name, false) }
+
+// owedToAll returns from when on, in ms, every consumer without an offset is owed a topic's messages, or 0. A restart in a
+// healthy cluster must not lead broadcasting consumers back, so a new master's questions count for them only when overdue.
+func (svc *Service) owedToAll(name string, clustering bool) int64 {
+	// In this order, because each condition ends only when unanswered has what follows from it.
+	began, overdue := svc.uninformedSince(), svc.isOverdue(name)
+	since := svc.unanswered.Load().topics[name]
+	inherited := clustering && began != 0 && svc.firstStoreTime(name) < began
+	if (inherited || overdue) && svc.isNew(name) {
+		return stale.Always
+	} else if began == 0 || !svc.isOrdinary(name) || svc.o.Writable(name) != nil {
+		return since
+	} else if inherited || svc.o.Clock.Millis()-began >= answerMillis {
+		since = clock.Earlier(since, began)
+	}
+	return clock.Earlier(since, svc.o.Stale.UnansweredSince())
+}
+
+// noteOpen ends a round, and leaves in came the topics whose questions are open or yet to be put.
+func (svc *Service) noteOpen() {
 	svc.mu.Lock()
 	defer svc.mu.Unlock()
 	maps.DeleteFunc(svc.came, func(name string, came int64) bool {
@@ -80,49 +89,54 @@ func (svc *Service) noteOpen(listed bool) {
 			svc.came[name] = silenced
 		}
 	}
-	if listed {
-		svc.inheritedBefore.Store(0)
+}
+
+// recallBrokers asks all name servers for the brokers that they remember, beside Run so that a slow one delays no question.
+func (svc *Service) recallBrokers(results chan<- map[string][]string) {
+	for stop := svc.o.Tasks.Stopping(); ; {
+		select {
+		case <-stop:
+			return
+		case <-svc.recall:
+		}
+		if remembered, err := svc.o.Registrar.Remembered(false); err == nil {
+			select {
+			case <-stop:
+			case results <- remembered:
+			}
+		}
 	}
 }
 
 // missedBy returns the brokers that are down and have missed questions. Only a name server that knows a broker can tell that
-// it is gone, so one that no answer names keeps its topics for newFor. Before a round's questions, it waits for no slow name
-// server, and so drops no broker for what they say.
-func (svc *Service) missedBy(last map[string]missed, since int64) map[string]missed {
-	hurry := since != 0
-	remembered, err := svc.o.Registrar.Remembered(hurry)
-	if err != nil {
-		return last
-	}
-	delete(remembered, svc.o.Config.Broker().BrokerName)
-	for name := range last {
-		if hurry || remembered[name] == nil {
-			remembered[name] = nil
-		}
-	}
+// it is gone, so one that no answer names keeps its topics for newFor. Unless remembered is complete, it only adds brokers.
+func (svc *Service) missedBy(last map[string]missed, since int64, remembered map[string][]string,
+	complete bool) map[string]missed {
 	next, now := map[string]missed{}, svc.o.Clock.Now()
-	for name, servers := range remembered {
+	for _, name := range slices.AppendSeq(slices.Collect(maps.Keys(last)), maps.Keys(remembered)) {
 		m, wasDown := last[name]
 		m.since, m.absence = cmp.Or(svc.o.Stale.UnaskedSince(name), since), !svc.answered[name]
-		if p := svc.peers[name]; m.since == 0 || p != nil && p.up && !(wasDown && p.behind) {
+		p, isSelf := svc.peers[name], name == svc.o.Config.Broker().BrokerName
+		if _, done := next[name]; done || isSelf || m.since == 0 || p != nil && p.up && !(wasDown && p.behind) {
 			continue
+		} else if complete || !wasDown {
+			if topics, err := svc.o.Registrar.PlacedOn(name, remembered[name]); err == nil {
+				m.topics, m.named = topics, now
+			}
 		}
-		if topics, err := svc.o.Registrar.PlacedOn(name, servers); err == nil {
-			m.topics, m.named = topics, now
-		}
-		if len(m.topics) > 0 && now.Sub(m.named) < newFor {
+		if len(m.topics) > 0 && (!complete || now.Sub(m.named) < newFor) {
 			next[name] = m
 		}
 	}
 	return next
 }
 
-// noteUnanswered is called before a round's questions, which may take long, and after them. Unless since is 0, the brokers
-// that are down miss those questions. It reads a topic's first message again only if the topic has changed, or the brokers
-// have.
-func (svc *Service) noteUnanswered(changed map[string]bool, since int64) {
+// noteUnanswered is called before a round's questions, which may take long, after them, and with the complete result of
+// recallBrokers. Unless since is 0, the brokers that are down miss those questions. It reads a topic's first message
+// again only if the topic has changed, or the brokers have.
+func (svc *Service) noteUnanswered(changed map[string]bool, since int64, remembered map[string][]string, complete bool) {
 	last := svc.unanswered.Load()
-	next := &unanswered{svc.missedBy(last.brokers, since), map[string]int64{}}
+	next := &unanswered{svc.missedBy(last.brokers, since, remembered, complete), map[string]int64{}}
 	same := maps.EqualFunc(last.brokers, next.brokers, missed.equal)
 	if len(next.brokers) > 0 {
 		for _, t := range svc.o.Topics.All() {
@@ -134,13 +148,40 @@ func (svc *Service) noteUnanswered(changed map[string]bool, since int64) {
 		}
 	}
 	svc.unanswered.Store(next)
+	if complete {
+		svc.began.CompareAndSwap(svc.listedIn, 0)
+	}
+	svc.storeUnanswered(next)
+}
+
+// storeUnanswered leaves the next master one time that covers all topics. A master that is not informed yet only adds to it.
+func (svc *Service) storeUnanswered(u *unanswered) {
+	since, stored := int64(0), svc.o.Stale.UnansweredSince()
+	if began := svc.began.Load(); began != 0 {
+		if since = stored; began != svc.listedIn {
+			since = clock.Earlier(since, began)
+		}
+	}
+	for _, owed := range u.topics {
+		since = clock.Earlier(since, owed)
+	}
+	for name, silent := range svc.open {
+		if silent != nil && svc.isNew(name) {
+			since = clock.Earlier(since, svc.firstStoreTime(name))
+		}
+	}
+	creeps := stored <= since && since-stored < newFor.Milliseconds() // as an empty topic's time does with each round
+	if !creeps && !svc.o.Self.IsSlave() {
+		svc.o.Stale.SetUnanswered(since)
+		svc.o.Stale.Save()
+	}
 }
 
 // owedFor returns from when on, in ms, the questions that some brokers have missed concern a topic's messages, or 0.
 func (svc *Service) owedFor(brokers map[string]missed, name string) (since int64) {
 	for _, m := range brokers {
-		// Each broker has a topic that is named after its cluster.
-		has, near := m.topics[name] != nil, m.topics[svc.o.Config.Broker().BrokerClusterName] != nil
+		_, has := slices.BinarySearch(m.topics, name)
+		_, near := slices.BinarySearch(m.topics, svc.o.Config.Broker().BrokerClusterName) // each broker has such a topic
 		if has && m.absence || (has || near) && svc.firstStoreTime(name) >= m.since {
 			since = clock.Earlier(since, m.since)
 		}

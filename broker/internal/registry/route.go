@@ -76,14 +76,15 @@ func (r *Registrar) Remembered(hurry bool) (map[string][]string, error) {
 	}, waits...)
 }
 
-// PlacedOn returns the topics of one of those, unless it is retired, each with those of some name servers that say so.
-func (r *Registrar) PlacedOn(broker string, servers []string) (map[string][]string, error) {
-	return r.recall(servers, broker, func(resp *codec.Command, err error) (topics []string, _ error) {
+// PlacedOn returns the topics of one of those, unless it is retired, in order. It asks only some name servers.
+func (r *Registrar) PlacedOn(broker string, servers []string) ([]string, error) {
+	named, err := r.recall(servers, broker, func(resp *codec.Command, err error) (topics []string, _ error) {
 		if err == nil && resp.Get(liveness.Shares) != "" {
 			err = json.Unmarshal(resp.Body, &topics)
 		}
 		return topics, err
 	})
+	return slices.Sorted(maps.Keys(named)), err
 }
 
 // recall returns each name in the answers of some name servers, with the servers that have given it.

@@ -12,7 +12,20 @@ const (
 	upToDate      = 1
 	// maxUnasked bounds these entries. A broker that loses its own is asked about more topics.
 	maxUnasked = 4096
+	// unanswered is the entry of UnansweredSince.
+	unanswered = broadcasters + "-unanswered"
 )
+
+// UnansweredSince returns the earliest time in ms from which a missing answer may concern a topic's messages, or 0.
+func (t *Table) UnansweredSince() int64 { return t.millisOf(unanswered) }
+
+// SetUnanswered sets the result of UnansweredSince.
+func (t *Table) SetUnanswered(since int64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.set(unanswered, Deletion{Millis: since})
+	t.changed(unanswered)
+}
 
 // UnaskedSince returns the time in ms from which a broker has missed questions, or 0.
 func (t *Table) UnaskedSince(broker string) int64 {
