@@ -27,6 +27,7 @@ func (s *Service) awaitsUnlock(q *queue) bool {
 // endOrder has the pops of either scope begin again at the group's offset. Called with q.mu.
 func (s *Service) endOrder(q *queue) {
 	if s.hasOrder(q.queueKey) {
+		q.endUnflushed.Store(true)
 		s.beginAt(q, -1)
 		s.noteForeignCommit(q)            // a start follows no record from before beginAt
 		_ = s.endKeyed(s.table.Load(), q) // for an acting master, which records nothing
@@ -35,15 +36,27 @@ func (s *Service) endOrder(q *queue) {
 
 // HasOrder reports whether EndOrder has work to do. It does not wait.
 func (s *Service) HasOrder(q GroupQueue) bool {
-	return (s.acting.Load() || !s.o.Follower()) && s.hasOrder(queueKey{q.Topic, q.Group, q.QueueID})
+	k := queueKey{q.Topic, q.Group, q.QueueID}
+	return (s.acting.Load() || !s.o.Follower()) && (s.hasOrder(k) || s.isEndUnflushed(k))
+}
+
+func (s *Service) isEndUnflushed(k queueKey) bool {
+	q := s.peekQueue(k)
+	return q != nil && q.endUnflushed.Load()
 }
 
 // EndOrder follows the grant or renewal of a lock. The puller may be told once the log is durable up to the result.
+// It flushes the log whatever flushDiskType says: a lost ack only repeats a message, but a lost end revives the order.
 func (s *Service) EndOrder(of GroupQueue) codec.PhyOffset {
 	q := s.lockQueue(queueKey{of.Topic, of.Group, of.QueueID})
 	defer q.mu.Unlock()
 	if s.endOrder(q); !s.leads() {
+		q.endUnflushed.Store(false)
 		return 0
+	}
+	err := s.o.FlushLog()
+	if q.endUnflushed.Store(err != nil); err != nil { // consumers go on, and the next renewal tries again
+		s.o.Log.Warn("a power cut may revive an order that a lock has ended", "topic", q.topic, "group", q.group, "error", err)
 	}
 	return codec.PhyOffset(s.lastRecord.Load())
 }

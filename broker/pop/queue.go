@@ -33,6 +33,8 @@ type queue struct {
 	lockedUntil int64
 	// ordering means that an orderly pop is at work.
 	ordering atomic.Bool
+	// endUnflushed means that a lock has ended the order, and a power cut may still undo that.
+	endUnflushed atomic.Bool
 	// unordered means that no acks of orderly pops lie ahead, which spares other pops the order table.
 	unordered bool
 	// unnoted means that the offset has moved on from noted, and no record says so.

@@ -194,6 +194,37 @@ func TestLockEndsTheAcksBeyondTheOffset(t *testing.T) {
 	}
 }
 
+// With asynchronous flushing, a power cut takes the last records. To lose an ack only repeats a message.
+func TestEndOfAnOrderIsFlushedBeforeThePullerIsTold(t *testing.T) {
+	for seed := range uint64(12) {
+		withBothOrderlyKinds(t, func(t *testing.T, b *Instance) {
+			ackBeyondTheOffset(b)
+			Elapse(12 * time.Second) // in which all is saved
+			require.NotEmpty(t, b.Lock("g", "puller", b.Self.Queue("T", 0)))
+			b = b.PowerCut(seed)
+			Elapse(lock.MaxLiveTime + 2*time.Second)
+			expectOrdered(b, 32, "b1", "c1", "c2")
+		})
+	}
+}
+
+// The puller's first request has taken the lock, and a pop has ended the order before that request could.
+func TestEndOfAnOrderIsFlushedIfAPopFindsTheLockFirst(t *testing.T) {
+	for seed := range uint64(12) {
+		withBothOrderlyKinds(t, func(t *testing.T, b *Instance) {
+			ackBeyondTheOffset(b)
+			Elapse(12 * time.Second)
+			q := b.Self.Queue("T", 0)
+			b.Locks.Lock(lock.Request{Group: "g", ClientID: "puller", Queues: []body.MessageQueue{q}})
+			require.Empty(t, b.PopOrdered("", 32))
+			require.NotEmpty(t, b.Lock("g", "puller", q))
+			b = b.PowerCut(seed)
+			Elapse(lock.MaxLiveTime + 2*time.Second)
+			expectOrdered(b, 32, "b1", "c1", "c2")
+		})
+	}
+}
+
 // restartWithLock gives the puller a lock that no record tells of, as an earlier release or a power cut may leave it.
 func restartWithLock(b *Instance) *Instance {
 	b.HangUpAndStop()
