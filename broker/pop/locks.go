@@ -6,7 +6,8 @@ import "skylark/codec"
 // it looks for the other: a pop sets queue.ordering, and the lock table calls Delivering with its own lock.
 //
 // No order outlives a lock: the puller repeats the messages that were acknowledged beyond the offset, and may stop among
-// them. Pops that then skipped the rest would leave a key at an old message.
+// them. Pops that then skipped the rest would leave a key at an old message. An acting master records nothing, so its locks
+// end the orders again whenever a broker begins to serve; see Options.WasLocked.
 
 // lastCommitTime is how long pops wait after a lock has ended, in ms. A Java consumer that shuts down commits after it has
 // unlocked. Pops would repeat some of its messages, and then jump over the later ones of the same keys.
@@ -14,6 +15,10 @@ const lastCommitTime = 1000
 
 // awaitsUnlock reports whether a puller has the queue. If so, waiters are woken when that ends. Called with q.mu.
 func (s *Service) awaitsUnlock(q *queue) bool {
+	if q.wasLocked && s.table.Load().serving.Load() {
+		q.wasLocked = false
+		s.endOrder(q)
+	}
 	if s.isLocked(q.queueKey) {
 		q.lockedUntil = s.steady() + lastCommitTime
 		s.activate(q)
@@ -61,11 +66,19 @@ func (s *Service) EndOrder(of GroupQueue) codec.PhyOffset {
 	return codec.PhyOffset(s.lastRecord.Load())
 }
 
-// inheritLocks ends the orders of the queues that were locked before this master began to serve.
-func (s *Service) inheritLocks(t *table) {
+// beginServing lets requests in, and ends the orders of the queues that were locked before.
+func (s *Service) beginServing(t *table) {
 	var ordered []queueKey
 	s.order.each(func(k queueKey, _ *orderInfo) { ordered = append(ordered, k) })
 	t.eachKeyed(func(d *deliveries) { ordered = append(ordered, d.queueKey) })
+	for _, k := range ordered {
+		if s.o.WasLocked != nil && s.o.WasLocked(GroupQueue{k.topic, k.group, k.queueID}) {
+			q := s.lockQueue(k)
+			q.wasLocked = true // a pop may come first
+			q.mu.Unlock()
+		}
+	}
+	t.serving.Store(true)
 	for _, k := range ordered {
 		s.leavesToPuller(&Request{Order: true}, k)
 	}

@@ -33,6 +33,8 @@ type queue struct {
 	lockedUntil int64
 	// ordering means that an orderly pop is at work.
 	ordering atomic.Bool
+	// wasLocked means that the order is older than a lock on an acting master, and must end before it is used.
+	wasLocked bool
 	// endUnflushed means that a lock has ended the order, and a power cut may still undo that.
 	endUnflushed atomic.Bool
 	// unordered means that no acks of orderly pops lie ahead, which spares other pops the order table.

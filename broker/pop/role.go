@@ -181,8 +181,7 @@ func (s *Service) takeOver(t *table) {
 	t.eachKeyed(s.restateKeyed) // so a replica that confirms a change of an order has all of it
 	s.resumeFrom = -1
 	s.order.each(s.order.resume)
-	t.serving.Store(true)
-	s.inheritLocks(t)
+	s.beginServing(t)
 }
 
 // resign forgets what only a master has.

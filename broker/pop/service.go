@@ -102,6 +102,9 @@ type Options struct {
 	OrdersByKey func(group string) bool
 	// Locked reports whether a puller of the group has locked a queue. nil = never.
 	Locked func(GroupQueue) bool
+	// WasLocked reports whether a puller has had a queue on an acting master, which could not record the end of its order.
+	// It is asked when the service begins to serve. nil = never.
+	WasLocked func(GroupQueue) bool
 	// MakeTopic makes a retry or dead letter topic with one queue, unless there is one.
 	MakeTopic func(name string) error
 	// GrowTopic gives a retry topic at least so many queues. It may be nil unless Settings.SeparateRetryQueues is set.

@@ -117,6 +117,7 @@ func (node *Node) groupChanged(c *member.Change) {
 			haAddr = node.askHAAddr(c.MasterBack)
 		}
 		node.MasterFound(c.MasterBack, haAddr)
+		node.o.Services.Receive.ForgetActingLocks()
 	}
 	if node.o.Self.Acting.Swap(c.Acting) == c.Acting || !c.Acting {
 		return

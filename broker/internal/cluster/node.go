@@ -120,6 +120,8 @@ type Services struct {
 	Receive interface {
 		Engine() *pop.Service
 		Start(wasSlave bool)
+		AdoptActingLocks(data []byte) error
+		ForgetActingLocks()
 		AwaitMove(ctx context.Context)
 		Inherit(from, confirmed, end store.PhyOffset) (resign func())
 	}

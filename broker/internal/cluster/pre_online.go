@@ -73,9 +73,13 @@ func (node *Node) reconnectSlave(addr string) bool {
 	req := codec.NewRequest(codec.ReqExchangeBrokerHAInfo)
 	codec.EncodeHeader(req, &codec.ExchangeHAInfoHeader{MasterHAAddress: node.o.Self.HAAddr.Text, MasterFlushOffset: &flushed,
 		MasterAddress: node.o.Self.RouteAddr()})
-	if _, err := node.o.Registrar.Client().Do(ctx, addr, req); err != nil {
+	answer, err := node.o.Registrar.Client().Do(ctx, addr, req)
+	if err != nil {
 		node.o.Log.Warn("not online yet: a slave does not answer", "remote", addr, "err", err)
 		return false
+	}
+	if err := node.o.Services.Receive.AdoptActingLocks(answer.Body); err != nil {
+		node.o.Log.Warn("the queues that were locked on a slave are unknown", "remote", addr, "err", err)
 	}
 	host, _, _ := net.SplitHostPort(addr)
 	if !node.awaitFor(node.o.Registrar.Context(), handshakeTimeout, func() bool { return node.hasSlaveOn(host) }) {

@@ -4,11 +4,12 @@ import (
 	"strings"
 
 	"skylark/broker/pop"
+	"skylark/codec"
 	"skylark/codec/body"
 )
 
 // Orderly pullers lock a queue under the name that they know, and pops take physical queues. In a static topic, a lock
-// covers all segments that this broker has of the logical queue. Nothing here waits.
+// covers all segments that this broker has of the logical queue. Only EndOrders waits.
 
 // isLocked reports whether a puller of the group has a physical queue.
 func (svc *Service) isLocked(q pop.GroupQueue) bool {
@@ -43,14 +44,32 @@ func (svc *Service) Delivering(group string, q body.MessageQueue) bool {
 	return false
 }
 
-// Ordered returns the queues in which a group's orderly pops have left state, which a lock must end.
-func (svc *Service) Ordered(group string, queues []body.MessageQueue) (list []pop.GroupQueue) {
+// EndsOrders reports whether EndOrders would have work to do if some queues were locked.
+func (svc *Service) EndsOrders(group string, queues []body.MessageQueue) bool {
 	for _, q := range queues {
 		for _, id := range svc.popped(q) {
-			if svc.engine.HasOrder(pop.GroupQueue{Topic: q.Topic, Group: group, QueueID: id}) {
-				list = append(list, pop.GroupQueue{Topic: strings.Clone(q.Topic), Group: strings.Clone(group), QueueID: id})
+			if of := (pop.GroupQueue{Topic: q.Topic, Group: group, QueueID: id}); svc.engine.HasOrder(of) || svc.isUnlisted(of) {
+				return true
 			}
 		}
 	}
-	return list
+	return false
+}
+
+// EndOrders ends the state that a group's orderly pops have left in queues that are now locked, and waits for the disk. The
+// puller may be told once the replicas have confirmed the log up to end, which is 0 if nothing was appended.
+func (svc *Service) EndOrders(group string, held []body.MessageQueue) (end codec.PhyOffset) {
+	var list []pop.GroupQueue
+	for _, q := range held {
+		for _, id := range svc.popped(q) {
+			list = append(list, pop.GroupQueue{Topic: strings.Clone(q.Topic), Group: strings.Clone(group), QueueID: id})
+		}
+	}
+	svc.listLocks(list)
+	for _, q := range list {
+		if svc.engine.HasOrder(q) {
+			end = svc.engine.EndOrder(q)
+		}
+	}
+	return end
 }

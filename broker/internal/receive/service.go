@@ -98,6 +98,7 @@ type Service struct {
 	unreleased  chan *pop.Response    // pops that have failed after they took messages
 	successions map[string]succession // by group; only moveRetries uses it
 	moving      chan struct{}         // is full while a batch of retries moves
+	acting      actingLocks
 }
 
 // MaxOpen bounds the check points whose messages are invisible: about 120 MiB.
@@ -106,6 +107,8 @@ const MaxOpen = 1 << 20
 // New returns a Service. Its Engine must be loaded before use.
 func New(o Options) *Service {
 	svc := &Service{o: o, unreleased: make(chan *pop.Response, maxUnreleased), moving: make(chan struct{}, 1)}
+	svc.acting.queues.Store(&map[lockedQueue]bool{})
+	svc.loadActingLocks()
 	configDir := path.Join(svc.o.Config.Store().StorePathRootDir, "config")
 	bc := svc.o.Config.Broker()
 	svc.engine = pop.New(pop.Options{Store: svc.o.Store, Offsets: svc.o.Offsets, FS: svc.o.FS,
@@ -120,7 +123,7 @@ func New(o Options) *Service {
 		TopicQueues: svc.readableQueues, RetryLimit: svc.retryLimit, MakeTopic: svc.createRetryTopic,
 		Stored: svc.countStored, Forward: svc.o.Delivery.Forward, DeletedBefore: svc.o.Store.DeletedBefore,
 		RetryFilter: svc.o.Retries.Extend, OldestWaiting: svc.oldestWaiting, Freed: o.Lite.Wake, Count: svc.countEvent,
-		OrdersByKey: svc.ordersByKey, Confirm: svc.confirmCopies, Locked: svc.isLocked,
+		OrdersByKey: svc.ordersByKey, Confirm: svc.confirmCopies, Locked: svc.isLocked, WasLocked: svc.wasLocked,
 		HadName: func(name string) bool { return o.Topics.Get(codec.SyncBrokerMemberTopic(name)) != nil },
 		Crashed: o.Crashed, ConfirmsState: func() bool { return o.Durable.Replicated() && o.HasReplicas() },
 		HasReplicas: o.HasReplicas, GrowTopic: o.Topics.GrowPopRetry, StoredQueues: o.Store.Queues, FlushLog: svc.FlushLog})
@@ -175,6 +178,7 @@ func (svc *Service) Start(wasSlave bool) {
 		return
 	}
 	svc.engine.Start(wasSlave)
+	svc.settleActingLocks()
 	svc.o.Tasks.Go(svc.releaseFailed)
 	svc.o.Tasks.Every(moveRetriesInterval, svc.moveRetries)
 	if svc.o.Config.Store().EnableLmq {

@@ -122,7 +122,7 @@ func parseLock(r *rpc.Request, req *lock.Request) bool {
 // must end the order of pops.
 func (p *clientProcessor) locks(o *Options, serve func(*rpc.Request, *lock.Request) response) reqtable.Handler {
 	h := onLoopIf(handle(parseLock, progress(o, serve)), func(r *rpc.Request, req *lock.Request) bool {
-		return !p.mirrors.Refers() && (r.Cmd.Code == codec.ReqUnlockBatchMQ || p.receive.Ordered(req.Group, req.Queues) == nil)
+		return !p.mirrors.Refers() && (r.Cmd.Code == codec.ReqUnlockBatchMQ || !p.receive.EndsOrders(req.Group, req.Queues))
 	})
 	h.MaxLoopBytes = 2048
 	return h
@@ -146,10 +146,7 @@ func (p *clientProcessor) lock(r *rpc.Request, req *lock.Request) response {
 	if r.OnLoop() {
 		return resp
 	}
-	var end codec.PhyOffset
-	for _, q := range p.receive.Ordered(req.Group, held) {
-		end = p.receive.Engine().EndOrder(q)
-	}
+	end := p.receive.EndOrders(req.Group, held)
 	if end == 0 {
 		return resp
 	}

@@ -3,6 +3,7 @@ package remoting
 import (
 	"skylark/broker/internal/backfill"
 	"skylark/broker/internal/cluster"
+	"skylark/broker/internal/receive"
 	"skylark/codec"
 	"skylark/reactor/rpc"
 )
@@ -11,7 +12,8 @@ import (
 // NOTIFY_MIN_BROKER_ID_CHANGE (905), EXCHANGE_BROKER_HA_INFO (906), RESET_MASTER_FLUSH_OFFSET (908),
 // SKYLARK_HANDOVER (31002), SKYLARK_READ_COMMIT_LOG (31003), SKYLARK_FOLLOW_STATE (31020). In Java: AdminBrokerProcessor.
 type clusterProcessor struct {
-	node *cluster.Node
+	node    *cluster.Node
+	receive *receive.Service
 }
 
 func (p *clusterProcessor) epochs(*rpc.Request) response {
@@ -30,6 +32,8 @@ func (p *clusterProcessor) minIDChanged(_ *rpc.Request, h *codec.NotifyMinBroker
 func (p *clusterProcessor) exchange(_ *rpc.Request, h *codec.ExchangeHAInfoHeader) response {
 	if own := p.node.ExchangeHAInfo(h); own != nil {
 		return response{header: own}
+	} else if h.MasterHAAddress != "" {
+		return bodyResult(p.receive.ActingLocks())
 	}
 	return response{}
 }

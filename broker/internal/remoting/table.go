@@ -211,7 +211,7 @@ func addQueryRows(t *reqtable.Table, p *pools, o *Options) {
 }
 
 func addClusterRows(t *reqtable.Table, p *pools, o *Options) {
-	node := &clusterProcessor{o.Cluster}
+	node := &clusterProcessor{o.Cluster, o.Receive}
 	t.Add(codec.ReqGetBrokerHAStatus, p.admin, reqtable.Cluster, reqtable.Get, shows(node.node.HAInfo))
 	t.Add(codec.ReqGetBrokerEpochCache, p.admin, reqtable.Cluster, reqtable.Get, noArgs(node.epochs))
 	t.Add(codec.ReqNotifyBrokerRoleChanged, p.admin, reqtable.Cluster, reqtable.Update, withHeader(node.roleChanged))
