@@ -3,6 +3,7 @@ package remoting
 import (
 	"cmp"
 	"errors"
+	"slices"
 	"strconv"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 	"skylark/broker/internal/durable"
 	"skylark/broker/internal/mirror"
 	"skylark/broker/internal/receive"
+	"skylark/broker/internal/static"
 	"skylark/broker/internal/tasks"
 	"skylark/broker/lock"
 	"skylark/codec"
@@ -32,6 +34,7 @@ type clientProcessor struct {
 	durable *durable.Waiter
 	mirrors *mirror.Service
 	receive *receive.Service
+	static  *static.Service
 }
 
 // RebalanceNotifier returns a function that sends NOTIFY_CONSUMER_IDS_CHANGED (40).
@@ -119,10 +122,11 @@ func parseLock(r *rpc.Request, req *lock.Request) bool {
 
 // locks serves on the event loop, which keeps the order of a connection: a client asks for a queue again without awaiting
 // its unlock. Workers get the requests for many queues, those that must go to the source of a mirror, and the locks that
-// must end the order of pops.
+// must end the order of pops or go to the former brokers of a static topic.
 func (p *clientProcessor) locks(o *Options, serve func(*rpc.Request, *lock.Request) response) reqtable.Handler {
 	h := onLoopIf(handle(parseLock, progress(o, serve)), func(r *rpc.Request, req *lock.Request) bool {
-		return !p.mirrors.Refers() && (r.Cmd.Code == codec.ReqUnlockBatchMQ || !p.receive.EndsOrders(req.Group, req.Queues))
+		return !p.mirrors.Refers() && (r.Cmd.Code == codec.ReqUnlockBatchMQ ||
+			!p.receive.EndsOrders(req.Group, req.Queues) && !p.static.SharesLock(req))
 	})
 	h.MaxLoopBytes = 2048
 	return h
@@ -142,6 +146,9 @@ func (p *clientProcessor) lock(r *rpc.Request, req *lock.Request) response {
 		return result(err)
 	}
 	held := p.clients.Lock(r.Conn(), *req)
+	if !r.OnLoop() && !isSharedLock(r) {
+		held = p.lockAtFormerBrokers(r, *req, held)
+	}
 	resp := jsonBody(&body.LockBatchResponseBody{LockOKMQSet: held})
 	if r.OnLoop() {
 		return resp
@@ -153,8 +160,24 @@ func (p *clientProcessor) lock(r *rpc.Request, req *lock.Request) response {
 	return whenConfirmed(r, p.durable, end, resp)
 }
 
+func isSharedLock(r *rpc.Request) bool { return r.Cmd.Get(static.SharedLockField) != "" }
+
+// lockAtFormerBrokers returns those of the queues that the client may keep, and releases the others.
+func (p *clientProcessor) lockAtFormerBrokers(r *rpc.Request, req lock.Request, held []body.MessageQueue,
+) []body.MessageQueue {
+	req.Queues = held
+	if req.Queues = p.static.ShareLock(&req); len(req.Queues) > 0 {
+		p.static.ShareUnlock(&req)
+		p.clients.Unlock(r.Conn(), req)
+	}
+	return slices.DeleteFunc(held, func(q body.MessageQueue) bool { return slices.Contains(req.Queues, q) })
+}
+
 func (p *clientProcessor) unlock(r *rpc.Request, req *lock.Request) response {
 	_, _ = p.shareLocks(r, req) // after an error, the lock there expires
+	if !isSharedLock(r) {
+		p.static.ShareUnlock(req)
+	}
 	p.clients.Unlock(r.Conn(), *req)
 	return response{}
 }

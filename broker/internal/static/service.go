@@ -77,6 +77,7 @@ type Service struct {
 	routes   map[string]*body.TopicRouteData
 	kept     map[share]bool // the results of checkKept, which expire with the routes
 	routesAt int64
+	sharing  map[locker]chan struct{} // is closed when the last request of share is over
 	// These two may lack any entry, and are cleared every trimInterval.
 	commits map[reader]lastCommit
 	gates   map[reader]*gate
@@ -94,7 +95,8 @@ type reader struct {
 // New returns a service that does no background work before Start.
 func New(o Options) *Service {
 	return &Service{o: o, calls: tasks.NewPool(maxCalls, maxQueuedCalls), routes: map[string]*body.TopicRouteData{},
-		kept: map[share]bool{}, commits: map[reader]lastCommit{}, gates: map[reader]*gate{}}
+		kept: map[share]bool{}, commits: map[reader]lastCommit{}, gates: map[reader]*gate{},
+		sharing: map[locker]chan struct{}{}}
 }
 
 // Close waits for what Go has accepted.

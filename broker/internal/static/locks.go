@@ -1,0 +1,125 @@
+package static
+
+import (
+	"slices"
+	"time"
+
+	"skylark/broker/lock"
+	"skylark/broker/statictopic"
+	"skylark/codec"
+	"skylark/codec/body"
+	"skylark/internal/shared/insight"
+)
+
+// Pullers lock a logical queue at its leader, while ordered pops take its older messages from its former brokers. The leader
+// therefore repeats a client's locks and unlocks there, so that each broker keeps the two kinds apart by itself.
+
+// SharedLockField marks a lock or unlock that a leader repeats. It goes no further, since two brokers may both lead a queue
+// for a moment.
+const SharedLockField = "skylarkShared"
+
+// sharedLockWait bounds the wait for former brokers, because Java's consumers give up a request for locks after a second.
+const sharedLockWait = 500 * time.Millisecond
+
+// locker is a client at a former broker.
+type locker struct{ group, clientID, broker string }
+
+// led returns the queue that a client names if this broker leads it, or else nil.
+func (svc *Service) led(name body.MessageQueue) *statictopic.Queue {
+	d, m := svc.o.Statics.Get(name.Topic), svc.o.Statics.Mappings()[name.Topic]
+	if d == nil || m == nil || name != insight.LogicalQueue(name.Topic, d.Scope, name.QueueID) {
+		return nil
+	}
+	return m.Queues[name.QueueID]
+}
+
+// byFormerBroker sorts the queues of a request by the other brokers that have parts of them. Unless all is set, it leaves
+// out those in which the group has gone on to this broker's messages.
+func (svc *Service) byFormerBroker(req *lock.Request, all bool) map[string][]body.MessageQueue {
+	out := map[string][]body.MessageQueue{}
+	for _, name := range req.Queues {
+		q := svc.led(name)
+		if q == nil {
+			continue
+		}
+		if at, _ := svc.o.Offsets.Query(req.Group, q.Topic, q.Head.QueueID); !all && at > q.Head.Physical(0) {
+			continue
+		}
+		for _, s := range q.Segments {
+			if !svc.IsLocal(s) && !slices.Contains(out[s.BrokerName], name) {
+				out[s.BrokerName] = append(out[s.BrokerName], name)
+			}
+		}
+	}
+	return out
+}
+
+// SharesLock reports whether ShareLock would ask another broker. It does not wait.
+func (svc *Service) SharesLock(req *lock.Request) bool {
+	return len(svc.byFormerBroker(req, false)) > 0
+}
+
+// ShareLock takes or renews locks at the former brokers, and returns those that one of them has refused. A broker that does
+// not answer refuses nothing: the group may have finished there, and must not depend on it.
+func (svc *Service) ShareLock(req *lock.Request) (refused []body.MessageQueue) {
+	asked := svc.byFormerBroker(req, false)
+	if len(asked) == 0 {
+		return nil
+	}
+	refusals, late := make(chan []body.MessageQueue, len(asked)), make(chan struct{})
+	defer svc.o.Clock.AfterFunc(sharedLockWait, func() { close(late) }).Stop()
+	for broker, queues := range asked {
+		svc.share(codec.ReqLockBatchMQ, locker{req.Group, req.ClientID, broker}, queues, func(answer *codec.Command, err error) {
+			var got body.LockBatchResponseBody
+			if err != nil || body.Decode(answer.Body, &got) != nil {
+				got.LockOKMQSet = queues
+			}
+			refusals <- slices.DeleteFunc(slices.Clone(queues), func(q body.MessageQueue) bool {
+				return slices.Contains(got.LockOKMQSet, q)
+			})
+		})
+	}
+	for range asked {
+		select {
+		case queues := <-refusals:
+			refused = append(refused, queues...)
+		case <-late:
+			return refused
+		}
+	}
+	return refused
+}
+
+// ShareUnlock releases locks at the former brokers. It does not wait. After an error, the lock there expires.
+func (svc *Service) ShareUnlock(req *lock.Request) {
+	for broker, queues := range svc.byFormerBroker(req, true) {
+		svc.share(codec.ReqUnlockBatchMQ, locker{req.Group, req.ClientID, broker}, queues, func(*codec.Command, error) {})
+	}
+}
+
+// share sends a request in the background, after the client's earlier ones: a client asks for a queue again without awaiting
+// its unlock.
+func (svc *Service) share(code int, by locker, queues []body.MessageQueue, done func(*codec.Command, error)) {
+	req, topic := codec.NewRequest(code), queues[0].Topic
+	req.SetBool(SharedLockField, true)
+	req.Body, _ = body.Encode(&body.LockBatchRequestBody{ConsumerGroup: by.group, ClientID: by.clientID, MQSet: queues})
+	svc.mu.Lock()
+	defer svc.mu.Unlock()
+	before, over := svc.sharing[by], make(chan struct{})
+	if err := svc.Go(func() {
+		if before != nil {
+			<-before
+		}
+		done(svc.request(topic, by.broker, req))
+		close(over)
+		svc.mu.Lock()
+		defer svc.mu.Unlock()
+		if svc.sharing[by] == over {
+			delete(svc.sharing, by)
+		}
+	}); err != nil {
+		done(nil, err)
+		return
+	}
+	svc.sharing[by] = over
+}

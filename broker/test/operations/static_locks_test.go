@@ -1,0 +1,75 @@
+package operations_test
+
+import (
+	"net/netip"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	. "skylark/broker/internal/brokertest"
+	"skylark/codec"
+	"skylark/internal/shared/insight"
+	"skylark/reactor/mem"
+)
+
+// movedQueue is the name under which pullers lock the queue of afterAMove.
+var movedQueue = insight.LogicalQueue("T", codec.MetadataScopeGlobal, 1)
+
+// popFormer pops in order on broker-a, where afterAMove has left messages.
+func popFormer(c *StaticCluster) []Popped { return c.A.PopOrdered("", 32) }
+
+func TestLockKeepsOrderedPopsFromAFormerBroker(t *testing.T) {
+	afterAMove(t, func(f *fleet, c *StaticCluster) {
+		for range 5 { // longer than one lock lasts
+			require.NotEmpty(f, c.B.Lock("g", "puller", movedQueue))
+			Elapse(20 * time.Second)
+			require.Empty(f, PopTexts(popFormer(c)))
+		}
+		c.B.Unlock("g", "puller", movedQueue)
+		Elapse(2 * time.Second)
+		require.Equal(f, []string{"b", "c"}, PopTexts(popFormer(c)))
+	})
+}
+
+func TestOrderedPopsOnAFormerBrokerHoldBackALock(t *testing.T) {
+	afterAMove(t, func(f *fleet, c *StaticCluster) {
+		open := popFormer(c)
+		require.Len(f, open, 2)
+		require.Empty(f, c.B.Lock("g", "first", movedQueue))
+		c.A.MustAck(open[1])
+		c.A.Change(open[0], time.Second)
+		Elapse(2 * time.Second)
+		require.NotEmpty(f, c.B.Lock("g", "second", movedQueue))
+		c.B.Unlock("g", "second", movedQueue)
+		Elapse(2 * time.Second)
+		require.Equal(f, []string{"b", "c"}, PopTexts(popFormer(c)), "the lock has ended the order there")
+	})
+}
+
+func TestFormerBrokerKeepsALockThatFollowsAnUnlock(t *testing.T) {
+	afterAMove(t, func(f *fleet, c *StaticCluster) {
+		for range 20 {
+			c.B.Unlock("g", "puller", movedQueue)
+			require.NotEmpty(f, c.B.Lock("g", "puller", movedQueue))
+			Elapse(2 * time.Second)
+			require.Empty(f, PopTexts(popFormer(c)))
+		}
+	})
+}
+
+// Java's consumers wait a second for a lock.
+func TestLockDoesNotDependOnAFormerBroker(t *testing.T) {
+	for name, fail := range map[string]func(*Instance){"down": (*Instance).HangUpAndStop, "silent": func(a *Instance) {
+		a.Net.SetHook(func(from, _ netip.AddrPort, _ int) mem.Fate { return mem.Fate{Lost: from == a.Self.StoreHost()} })
+	}} {
+		t.Run(name, func(t *testing.T) {
+			afterAMove(t, func(f *fleet, c *StaticCluster) {
+				fail(c.A)
+				began := time.Now()
+				require.NotEmpty(f, c.B.Lock("g", "puller", movedQueue))
+				require.Less(f, time.Since(began), time.Second)
+			})
+		})
+	}
+}
