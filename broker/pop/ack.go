@@ -124,7 +124,7 @@ func (s *Service) ack(r *Receipt, topic, group string, offsets []codec.QueueOffs
 	if bits.OnesCount32(messages) != len(offsets) {
 		offsets = e.offsets(messages)
 	}
-	if end, err = s.putAck(e, offsets, batch, e.popTime+e.invisible); err == nil {
+	if end, err = s.putAck(e, offsets, batch, e.reviveTime()); err == nil {
 		e.d.settle(e.open, messages)
 	}
 	if s.o.Settings().Log {
@@ -254,7 +254,7 @@ func (s *Service) change(r *Receipt, k queueKey, at codec.QueueOffset, invisible
 		q.wait = slices.Insert(q.wait, 0, waiting{entry: entry{old.d, e}})
 		s.activate(q)
 	}
-	acked, err := s.putAck(old, []codec.QueueOffset{at}, false, old.popTime+old.invisible)
+	acked, err := s.putAck(old, []codec.QueueOffset{at}, false, old.reviveTime())
 	if err != nil {
 		s.o.Log.Warn("old receipt not ended, the message may come twice", "topic", k.topic, "group", k.group, "error", err)
 	} else {

@@ -108,7 +108,7 @@ func (s *Service) dropRedundant(t *table) {
 // cancel acknowledges all open messages of some check points, up to the first error. Called with d's lock.
 func (s *Service) cancel(d *deliveries, list []*open) error {
 	for _, e := range list {
-		if _, err := s.putAck(entry{d, e}, e.offsets(^e.acked), false, e.popTime+e.invisible); err != nil {
+		if _, err := s.putAck(entry{d, e}, e.offsets(^e.acked), false, e.reviveTime()); err != nil {
 			return err
 		}
 		d.settle(e, e.all())

@@ -65,7 +65,7 @@ func (s *Service) unbuffer(e entry, batch bool) (err error) {
 		perRecord = int(e.count)
 	}
 	for offsets := range slices.Chunk(e.offsets(e.acked&^uint32(ck.BitMap)), perRecord) {
-		if _, err := s.putAck(e, offsets, batch, e.popTime+e.invisible); err != nil {
+		if _, err := s.putAck(e, offsets, batch, e.reviveTime()); err != nil {
 			s.o.Log.Warn("ack not written, the message may come again", "topic", ck.Topic, "group", ck.Group, "error", err)
 		}
 	}

@@ -210,7 +210,7 @@ func (s *Service) applyAck(t *table, r *logRecord, a *ackRecord) {
 	}
 	defer d.Unlock()
 	e := d.find(a.StartOffset, a.PopTime, r.due)
-	if e == nil || r.copied && !(e.is(acksInTimer) && r.due >= e.popTime+e.invisible-checkPointAhead) {
+	if e == nil || r.copied && !(e.is(acksInTimer) && r.due >= e.reviveTime()-checkPointAhead) {
 		return
 	}
 	if r.tag == tagAck && a.Offset == uncounted {

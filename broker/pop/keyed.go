@@ -29,8 +29,8 @@ const (
 func (d *deliveries) setKeyed(k *keyorder.Queue) {
 	if (k == nil) != (d.keyed == nil) {
 		d.t.mu.Lock()
-		if d.t.keyed[d] = true; k == nil {
-			delete(d.t.keyed, d)
+		if d.t.keyed[d.queueKey] = d; k == nil {
+			delete(d.t.keyed, d.queueKey)
 		}
 		d.t.mu.Unlock()
 	}
@@ -48,10 +48,17 @@ func (d *deliveries) dropKeyedBefore(end codec.PhyOffset) {
 	}
 }
 
+// keyedOf returns the deliveries of a queue that is ordered by key, or nil. It waits for no lock that is held during I/O.
+func (t *table) keyedOf(k queueKey) *deliveries {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	return t.keyed[k]
+}
+
 // withKeyed calls f with the lock of a queue that is ordered by key, and reports whether it is.
 func (t *table) withKeyed(k queueKey, f func(*keyorder.Queue)) (found bool) {
 	t.with(k, func(d *deliveries) {
-		if found = d.keyed != nil; found && f != nil {
+		if found = d.keyed != nil; found {
 			f(d.keyed)
 		}
 	})
@@ -61,7 +68,7 @@ func (t *table) withKeyed(k queueKey, f func(*keyorder.Queue)) (found bool) {
 // eachKeyed is each for the queues that are ordered by key.
 func (t *table) eachKeyed(f func(*deliveries)) {
 	t.mu.RLock()
-	list := slices.Collect(maps.Keys(t.keyed))
+	list := slices.Collect(maps.Values(t.keyed))
 	t.mu.RUnlock()
 	for _, d := range list {
 		if d.Lock(); d.keyed != nil {

@@ -114,12 +114,9 @@ func (s *Service) isOpen(k queueKey) bool {
 	if !t.serving.Load() && !s.o.Follower() && s.ordersByKey(k.group) { // a new master has not read all of its log yet
 		return true
 	}
-	t.mu.RLock()
-	d := t.queues[brokerQueue{queueKey: k}]
-	keyed := t.keyed[d]
-	t.mu.RUnlock()
-	if !keyed || !d.TryLock() {
-		return keyed
+	d := t.keyedOf(k)
+	if d == nil || !d.TryLock() {
+		return d != nil
 	}
 	defer d.Unlock()
 	if d.keyed == nil || !s.standsAt(k, d.keyed.Floor()) {

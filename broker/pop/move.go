@@ -66,10 +66,7 @@ func (s *Service) hasOrder(k queueKey) bool {
 
 // IsKeyed reports whether a queue has an order by key. It waits for no lock that is held during I/O.
 func (s *Service) IsKeyed(q GroupQueue) bool {
-	t := s.table.Load()
-	t.mu.RLock()
-	defer t.mu.RUnlock()
-	return t.keyed[t.queues[brokerQueue{queueKey: queueKey{q.Topic, q.Group, q.QueueID}}]]
+	return s.table.Load().keyedOf(queueKey{q.Topic, q.Group, q.QueueID}) != nil
 }
 
 // followMove completes Committed. Called with q.mu.

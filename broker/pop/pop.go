@@ -375,7 +375,7 @@ func (s *Service) skip(q *queue, ordered bool, at, next codec.QueueOffset) {
 func (s *Service) position(q *queue, req *Request, set *Settings) codec.QueueOffset {
 	if at, ok := s.o.Offsets.TakeReset(q.topic, q.group, q.queueID); ok {
 		s.order.clear(q.queueKey)
-		if s.table.Load().withKeyed(q.queueKey, nil) {
+		if s.table.Load().keyedOf(q.queueKey) != nil {
 			s.noteMove(q, noteReset)
 		}
 		q.wait, q.next = q.wait[:0], -1

@@ -36,7 +36,7 @@ type earlierReturns struct {
 
 // of returns r if a check point was inherited after its time, or else nil.
 func (r *earlierReturns) of(e entry) *earlierReturns {
-	if e.phy >= r.before || e.popTime+e.invisible > r.s.started.Load()+returnSkew {
+	if e.phy >= r.before || e.reviveTime() > r.s.started.Load()+returnSkew {
 		return nil
 	}
 	return r

@@ -29,13 +29,13 @@ type table struct {
 
 	mu     sync.RWMutex
 	queues map[brokerQueue]*deliveries
-	keyed  map[*deliveries]bool // those with an order by key
+	keyed  map[queueKey]*deliveries // those with an order by key
 
 	reader // guarded by Service.following
 }
 
 func newTable() *table {
-	return &table{queues: map[brokerQueue]*deliveries{}, keyed: map[*deliveries]bool{},
+	return &table{queues: map[brokerQueue]*deliveries{}, keyed: map[queueKey]*deliveries{},
 		reader: reader{last: -1, ownFrom: math.MaxInt64, revived: map[int32][]entry{}}}
 }
 
@@ -67,7 +67,7 @@ type open struct {
 	deadline           int64             // steady ms
 	phy                codec.PhyOffset   // of its record
 	reviveAt           codec.QueueOffset // of its record in the revive queue, or -1 while that is in the timer
-	next               *open             // a later one with the same start
+	next               *open             // an earlier one with the same start
 	diffs              *[]int32          // nil if the offsets are consecutive
 	acked              uint32            // a bit for each message that is acknowledged or returned
 	index              int32             // in byTime
@@ -120,6 +120,9 @@ func newOpen(ck *CheckPoint, reviveQID int32, deadline int64) *open {
 func (e *open) is(f flags) bool { return e.flags&f != 0 }
 
 func (e *open) all() uint32 { return uint32(1<<int(e.count) - 1) }
+
+// reviveTime is when the messages become visible, by the wall clock.
+func (e *open) reviveTime() int64 { return e.popTime + e.invisible }
 
 func (e *open) done() bool { return e.acked == e.all() }
 
@@ -220,9 +223,7 @@ func (d *deliveries) removeIfEmpty() {
 // ends at reviveTime, or else the oldest.
 func (d *deliveries) find(start codec.QueueOffset, popTime, reviveTime int64) (found *open) {
 	for e := d.byStart[start]; e != nil; e = e.next {
-		if e.popTime == popTime && e.popTime+e.invisible == reviveTime {
-			return e
-		} else if e.popTime == popTime && found == nil {
+		if e.popTime == popTime && (found == nil || e.reviveTime() == reviveTime || found.reviveTime() != reviveTime) {
 			found = e
 		}
 	}
@@ -242,14 +243,8 @@ func (d *deliveries) add(e *open) {
 	if e.done() {
 		return
 	}
-	if last := d.byStart[e.start]; last == nil {
-		d.byStart[e.start] = e
-	} else {
-		for last.next != nil {
-			last = last.next
-		}
-		last.next = e
-	}
+	e.next = d.byStart[e.start]
+	d.byStart[e.start] = e
 	heap.Push(&d.byTime, e)
 	d.messages += int64(bits.OnesCount32(e.all() &^ e.acked))
 	d.t.count(e, 1)

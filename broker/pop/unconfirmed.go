@@ -57,7 +57,7 @@ func (s *Service) discount(k queueKey, start codec.QueueOffset, popTime int64) {
 		}
 		e.flags |= suspended
 		if _, err := s.putAck(entry{d, e}, []codec.QueueOffset{uncounted}, false,
-			popTime+e.invisible-checkPointAhead); err != nil {
+			e.reviveTime()-checkPointAhead); err != nil {
 			s.o.Log.Warn("an unconfirmed pop may count as an attempt", "topic", k.topic, "group", k.group, "error", err)
 		}
 	})
