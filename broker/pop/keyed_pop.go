@@ -24,14 +24,14 @@ const unreadablePause = 5000
 
 // popKeyed takes the oldest messages of the keys that are free. A group that no longer orders by key reads no further, and
 // gets those that are left. at is the group's offset. Called with q.mu.
-func (s *Service) popKeyed(resp *Response, set *Settings, q *queue, at codec.QueueOffset) {
+func (s *Service) popKeyed(resp *Response, q *queue, at codec.QueueOffset) {
 	t, end := resp.table, s.o.Store.MaxOffset(q.topic, q.queueID)
 	var err error
 	if !resp.full && resp.room() > 0 && !s.acting.Load() {
 		var offsets []codec.QueueOffset
 		var alone bool
-		if offsets, alone, err = s.pickKeyed(resp, set, q, at); len(offsets) > 0 && (!alone || resp.Count == 0) {
-			err = s.takeKeyed(resp, set, q, offsets)
+		if offsets, alone, err = s.pickKeyed(resp, q, at); len(offsets) > 0 && (!alone || resp.Count == 0) {
+			err = s.takeKeyed(resp, q, offsets)
 			resp.full = resp.full || alone && resp.Count > 0
 		}
 	}
@@ -42,7 +42,7 @@ func (s *Service) popKeyed(resp *Response, set *Settings, q *queue, at codec.Que
 	more := end > at
 	t.withKeyed(q.queueKey, func(k *keyorder.Queue) {
 		ready, _ := k.Expire(s.steady())
-		more, at = ready > 0 || k.Next < end && (k.Len() == 0 || resp.byKey && !t.isFull(k, set)), k.Next-codec.QueueOffset(ready)
+		more, at = ready > 0 || k.Next < end && (k.Len() == 0 || resp.byKey && !t.isFull(k, &resp.set)), k.Next-codec.QueueOffset(ready)
 	})
 	if more && !resp.stuck && !s.acting.Load() {
 		resp.More, resp.Rest = true, resp.Rest+int64(max(end-at, 0))
@@ -51,13 +51,13 @@ func (s *Service) popKeyed(resp *Response, set *Settings, q *queue, at codec.Que
 }
 
 // pickKeyed reads on in the queue until it has enough messages of free keys. It may return some with an error.
-func (s *Service) pickKeyed(resp *Response, set *Settings, q *queue, next codec.QueueOffset) (offsets []codec.QueueOffset,
+func (s *Service) pickKeyed(resp *Response, q *queue, next codec.QueueOffset) (offsets []codec.QueueOffset,
 	alone bool, err error) {
-	most, oneKey := resp.room(), resp.req.OneKey
+	most, oneKey, set := resp.room(), resp.req.OneKey, &resp.set
 	if resp.req.OnePerKey {
 		most, oneKey = 1, true
 	} else if oneKey {
-		err = s.readAhead(resp, set, q)
+		err = s.readAhead(resp, q)
 	}
 	for reads := 0; ; reads++ {
 		room := min(entriesPerRead, cmp.Or(set.MaxHeld, entriesPerRead))
@@ -93,13 +93,13 @@ func (s *Service) pickKeyed(resp *Response, set *Settings, q *queue, next codec.
 
 // readAhead makes one read, and leaves most of the limits on held messages to blocked keys. It reads nothing with a filter,
 // because the next pop may have another.
-func (s *Service) readAhead(resp *Response, set *Settings, q *queue) error {
+func (s *Service) readAhead(resp *Response, q *queue) error {
 	if !resp.byKey || resp.repeated || resp.Count > 0 || resp.req.Filter != nil || resp.table.keyedSize.Load() >= maxKeyed/4 {
 		return nil
 	}
 	next, end, limit := codec.QueueOffset(-1), s.o.Store.MaxOffset(q.topic, q.queueID), maxReadAhead
-	if set.MaxHeld > 0 {
-		limit = min(limit, set.MaxHeld/4)
+	if resp.set.MaxHeld > 0 {
+		limit = min(limit, resp.set.MaxHeld/4)
 	}
 	resp.table.withKeyed(q.queueKey, func(k *keyorder.Queue) {
 		if k.Held()+entriesPerRead <= limit && k.Next+entriesPerRead <= end {
@@ -214,7 +214,7 @@ func (s *Service) readPicked(resp *Response, q *queue, offsets []codec.QueueOffs
 }
 
 // takeKeyed delivers messages, and finishes those that cannot be had any more.
-func (s *Service) takeKeyed(resp *Response, set *Settings, q *queue, offsets []codec.QueueOffset) error {
+func (s *Service) takeKeyed(resp *Response, q *queue, offsets []codec.QueueOffset) error {
 	t, req, before := resp.table, resp.req, len(resp.Body)
 	if !req.Order { // acks count once the earlier messages of their keys have a check point
 		t.withKeyed(q.queueKey, func(k *keyorder.Queue) {
@@ -232,7 +232,7 @@ func (s *Service) takeKeyed(resp *Response, set *Settings, q *queue, offsets []c
 		if err != nil || len(offsets) == 0 {
 			return err
 		}
-		return s.takeKeyed(resp, set, q, offsets)
+		return s.takeKeyed(resp, q, offsets)
 	}
 	if err == nil && len(taken.offsets) > 0 {
 		taken.start = taken.offsets[0]
@@ -250,7 +250,7 @@ func (s *Service) takeKeyed(resp *Response, set *Settings, q *queue, offsets []c
 			})
 		})
 	}
-	s.addTaken(resp, set, q, &taken, before)
+	s.addTaken(resp, q, &taken, before)
 	return nil
 }
 

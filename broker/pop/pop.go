@@ -57,6 +57,7 @@ type Response struct {
 	Body      []byte // records
 	Taken     []Taken
 	req       *Request
+	set       Settings
 	table     *table
 	wakeUps   int64 // of the service, before the first read
 	// More tells that another pop would find something now.
@@ -118,9 +119,8 @@ func (s *Service) pop(req *Request, popTime int64) (*Response, error) {
 	if err != nil {
 		return nil, err
 	}
-	set := s.o.Settings()
 	resp := &Response{table: t, PopTime: popTime, ReviveQID: codec.PopOrderReviveQueue, req: req, Body: req.Buf[:0],
-		wakeUps: s.wakeUps.Load()}
+		set: s.o.Settings(), wakeUps: s.wakeUps.Load()}
 	if req.Order {
 		if resp.retryLimit, _ = s.o.RetryLimit(req.Group); req.RetryLimit != nil {
 			resp.retryLimit = min(resp.retryLimit, max(*req.RetryLimit, 0))
@@ -128,12 +128,12 @@ func (s *Service) pop(req *Request, popTime int64) (*Response, error) {
 		resp.byKey = req.Lite == nil && s.ordersByKey(req.Group)
 	} else {
 		resp.ReviveQID = int32(s.pops.Add(1) % uint32(max(s.o.ReviveQueues, 1)))
-		if s.Open() >= set.MaxOpen {
-			return nil, fmt.Errorf("%w: %d pops are open", ErrFull, set.MaxOpen)
+		if s.Open() >= resp.set.MaxOpen {
+			return nil, fmt.Errorf("%w: %d pops are open", ErrFull, resp.set.MaxOpen)
 		}
 	}
-	if s.popRepeated(resp, &set); resp.Count == 0 {
-		s.popNew(resp, &set)
+	if s.popRepeated(resp); resp.Count == 0 {
+		s.popNew(resp)
 	}
 	if resp.Count == 0 && resp.err != nil {
 		return nil, resp.err
@@ -142,14 +142,14 @@ func (s *Service) pop(req *Request, popTime int64) (*Response, error) {
 }
 
 // popRepeated gives a repeated orderly request the messages of its first response, and no others.
-func (s *Service) popRepeated(resp *Response, set *Settings) {
+func (s *Service) popRepeated(resp *Response) {
 	req := resp.req
 	if !req.Order || req.AttemptID == "" {
 		return
 	}
 	resp.repeated = true
 	for _, k := range s.heldBy(req) {
-		s.popQueue(resp, set, k.topic, k.queueID)
+		s.popQueue(resp, k.topic, k.queueID)
 	}
 	resp.repeated = false
 }
@@ -183,10 +183,10 @@ func (s *Service) queuesOf(req *Request) iter.Seq[queueKey] {
 	}
 }
 
-func (s *Service) popNew(resp *Response, set *Settings) {
-	req, r := resp.req, rand.IntN(100<<16)
+func (s *Service) popNew(resp *Response) {
+	req, set, r := resp.req, &resp.set, rand.IntN(100<<16)
 	if req.Lite != nil {
-		s.popLite(resp, set)
+		s.popLite(resp)
 		return
 	}
 	if req.ByPriority {
@@ -194,25 +194,25 @@ func (s *Service) popNew(resp *Response, set *Settings) {
 	}
 	retryFirst := r%100 < set.FromRetryPercent || req.Order // an orderly group has retries only from the time before it was one
 	if retryFirst {
-		s.popRetries(resp, set, r)
+		s.popRetries(resp, r)
 	}
 	if req.QueueID < 0 {
-		s.popTopic(resp, set, req.Topic, r)
+		s.popTopic(resp, req.Topic, r)
 	} else {
-		s.popQueue(resp, set, req.Topic, req.QueueID)
+		s.popQueue(resp, req.Topic, req.QueueID)
 	}
 	if !retryFirst && resp.room() > 0 {
-		s.popRetries(resp, set, r)
+		s.popRetries(resp, r)
 	}
 }
 
 // popRetries takes from one retry topic at most, because clients tell only normal queues from retry queues. The settings
 // choose which is read first. The other is read too, so that no change of them strands a message.
-func (s *Service) popRetries(resp *Response, set *Settings, r int) {
-	names := retryTopics(resp.req.Topic, resp.req.Group, !set.RetryV2 || set.ReadRetryV1 && r%2 == 0)
+func (s *Service) popRetries(resp *Response, r int) {
+	names := retryTopics(resp.req.Topic, resp.req.Group, !resp.set.RetryV2 || resp.set.ReadRetryV1 && r%2 == 0)
 	before := resp.Count
-	if s.popTopic(resp, set, names[0], r); resp.Count == before {
-		s.popTopic(resp, set, names[1], r)
+	if s.popTopic(resp, names[0], r); resp.Count == before {
+		s.popTopic(resp, names[1], r)
 	}
 }
 
@@ -224,21 +224,21 @@ func retryTopics(topic, group string, v1First bool) [2]string {
 	return [2]string{v2, v1}
 }
 
-func (s *Service) popTopic(resp *Response, set *Settings, topic string, r int) {
+func (s *Service) popTopic(resp *Response, topic string, r int) {
 	n := s.o.TopicQueues(topic)
 	for i := range n {
 		switch {
 		case !resp.req.ByPriority:
 			i = (int32(r) + i) % n
-		case set.HighestFirst:
+		case resp.set.HighestFirst:
 			i = n - 1 - i
 		}
-		s.popQueue(resp, set, topic, i)
+		s.popQueue(resp, topic, i)
 	}
 }
 
 // popQueue takes from one queue what the answer has room for.
-func (s *Service) popQueue(resp *Response, set *Settings, topic string, queueID int32) {
+func (s *Service) popQueue(resp *Response, topic string, queueID int32) {
 	req, key := resp.req, queueKey{topic, resp.req.Group, queueID}
 	if req.withholds(key) {
 		return
@@ -253,10 +253,10 @@ func (s *Service) popQueue(resp *Response, set *Settings, topic string, queueID 
 		}
 	}
 	s.advance(q)
-	at := s.position(q, req, set)
+	at := s.position(q, req)
 	end := s.o.Store.MaxOffset(topic, queueID)
 	keyed, err := s.checkKeyed(resp.table, q, resp.byKey)
-	if err != nil || !keyed && resp.table.atLimit(q, set) {
+	if err != nil || !keyed && resp.table.atLimit(q, &resp.set) {
 		resp.Rest, resp.err = resp.Rest+int64(max(end-at, 0)), cmp.Or(err, resp.err)
 		q.throttled = err == nil && end > at
 		s.activate(q)
@@ -273,7 +273,7 @@ func (s *Service) popQueue(resp *Response, set *Settings, topic string, queueID 
 	}
 	if keyed || resp.byKey && !resp.repeated && len(q.wait) == 0 {
 		q.next = -1
-		s.popKeyed(resp, set, q, s.committed(q.queueKey))
+		s.popKeyed(resp, q, s.committed(q.queueKey))
 		return
 	}
 	if resp.full || resp.room() <= 0 {
@@ -281,11 +281,11 @@ func (s *Service) popQueue(resp *Response, set *Settings, topic string, queueID 
 		resp.More = resp.More || end > at
 		return
 	}
-	s.read(resp, set, q, at)
+	s.read(resp, q, at)
 }
 
 // read takes messages from an offset on, or moves the group over those that it cannot have. Called with q.mu.
-func (s *Service) read(resp *Response, set *Settings, q *queue, at codec.QueueOffset) {
+func (s *Service) read(resp *Response, q *queue, at codec.QueueOffset) {
 	req, res, topic, queueID := resp.req, &resp.res, q.topic, q.queueID
 	pick := selection{start: at, end: math.MaxInt64, room: resp.room(), filter: req.Filter}
 	if req.Order {
@@ -321,8 +321,8 @@ func (s *Service) read(resp *Response, set *Settings, q *queue, at codec.QueueOf
 			resp.full, resp.More = true, true
 			return
 		}
-		if err := s.take(resp, set, q, &pick); errors.Is(err, errDamagedBatch) {
-			s.read(resp, set, q, at)
+		if err := s.take(resp, q, &pick); errors.Is(err, errDamagedBatch) {
+			s.read(resp, q, at)
 			return
 		} else if err != nil {
 			resp.err = err
@@ -372,7 +372,7 @@ func (s *Service) skip(q *queue, ordered bool, at, next codec.QueueOffset) {
 }
 
 // position is where a group pops next. Called with q.mu.
-func (s *Service) position(q *queue, req *Request, set *Settings) codec.QueueOffset {
+func (s *Service) position(q *queue, req *Request) codec.QueueOffset {
 	if at, ok := s.o.Offsets.TakeReset(q.topic, q.group, q.queueID); ok {
 		s.order.clear(q.queueKey)
 		if s.table.Load().keyedOf(q.queueKey) != nil {
@@ -386,7 +386,7 @@ func (s *Service) position(q *queue, req *Request, set *Settings) codec.QueueOff
 	}
 	at, ok := s.o.Offsets.Query(q.group, q.topic, q.queueID)
 	if !ok {
-		at = s.initial(q, req, set)
+		at = s.initial(q, req)
 		s.commit(q, at)
 	}
 	return max(at, q.next)
@@ -394,7 +394,7 @@ func (s *Service) position(q *queue, req *Request, set *Settings) codec.QueueOff
 
 // initial is where a group begins that has no offset (Java getInitOffset): a group that begins at the end gets the last
 // message too, and all of a queue that is young or newer than the group.
-func (s *Service) initial(q *queue, req *Request, set *Settings) codec.QueueOffset {
+func (s *Service) initial(q *queue, req *Request) codec.QueueOffset {
 	lo := max(s.o.Store.MinOffset(q.topic, q.queueID), 0)
 	if !req.FromMax || codec.IsRetryTopic(q.topic) {
 		return lo
@@ -404,7 +404,7 @@ func (s *Service) initial(q *queue, req *Request, set *Settings) codec.QueueOffs
 	if logStart, _ := s.logBounds(); queuestart.IsNew(s.o.Store, q.topic, q.queueID, lo, joined, logStart) {
 		return lo
 	}
-	if set.InitByMemory && lo <= 0 && s.o.Store.CheckInMemory(q.topic, q.queueID, 0) {
+	if s.o.Settings().InitByMemory && lo <= 0 && s.o.Store.CheckInMemory(q.topic, q.queueID, 0) {
 		return 0
 	}
 	if s.o.OwedFrom != nil {

@@ -10,8 +10,8 @@ import (
 )
 
 // checkPoint writes down that messages are invisible, and moves the group over them. Called with q.mu.
-func (s *Service) checkPoint(resp *Response, set *Settings, q *queue, pick *selection) error {
-	ck := s.checkPointFor(resp, q, pick)
+func (s *Service) checkPoint(resp *Response, q *queue, pick *selection) error {
+	ck, set := s.checkPointFor(resp, q, pick), &resp.set
 	inMemory := s.acting.Load() || set.Buffer && s.buffered.Load() < int64(set.BufferMax) &&
 		resp.req.Invisible > 2*set.BufferHead.Milliseconds()
 	if !inMemory {

@@ -133,7 +133,7 @@ func (s *Service) moveBatch(k queueKey, storeCopy func(*codec.Record) error) (mo
 		return false, err
 	}
 	q := s.lockQueue(k)
-	from := s.position(q, &Request{}, &Settings{})
+	from := s.position(q, &Request{})
 	next := from
 	end, err := s.EachRetry(GroupQueue{k.topic, k.group, k.queueID}, from, entriesPerRead, func(rec *codec.Record) error {
 		err := storeCopy(rec)
@@ -155,7 +155,7 @@ func (s *Service) moveBatch(k queueKey, storeCopy func(*codec.Record) error) (mo
 	if !term.serving.Load() || s.o.DeletedBefore(k.topic) != deleted || s.committed(k) < 0 {
 		return false, err
 	}
-	if at := s.position(q, &Request{}, &Settings{}); at >= from {
+	if at := s.position(q, &Request{}); at >= from {
 		s.skip(q, false, at, next)
 		s.noteProgress(q)
 	}
@@ -190,5 +190,5 @@ func (s *Service) EachRetry(q GroupQueue, from codec.QueueOffset, most int, visi
 func (s *Service) FinishRetries(k GroupQueue, next codec.QueueOffset) {
 	q := s.lockQueue(queueKey{k.Topic, k.Group, k.QueueID})
 	defer q.mu.Unlock()
-	s.skip(q, false, s.position(q, &Request{}, &Settings{}), next)
+	s.skip(q, false, s.position(q, &Request{}), next)
 }

@@ -120,7 +120,7 @@ func (s *Service) beginRetries(k queueKey) {
 	}
 	q := s.lockQueue(k)
 	defer q.mu.Unlock()
-	s.position(q, &Request{}, &Settings{})
+	s.position(q, &Request{})
 }
 
 // retryProperties names the group in the properties of a returned message if the name of its retry topic may stand for

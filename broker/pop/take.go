@@ -117,7 +117,7 @@ func (p *selection) appendEntries(dst []byte, batch *codec.Record) (_ []byte, er
 }
 
 // take makes what was read invisible and adds it to the answer. Called with q.mu.
-func (s *Service) take(resp *Response, set *Settings, q *queue, pick *selection) (err error) {
+func (s *Service) take(resp *Response, q *queue, pick *selection) (err error) {
 	req, before, at := resp.req, len(resp.Body), pick.start
 	defer func() {
 		if err != nil {
@@ -143,28 +143,28 @@ func (s *Service) take(resp *Response, set *Settings, q *queue, pick *selection)
 		s.order.popped(resp, q.queueKey, offsets, pick.acked, before)
 		s.commit(q, offsets[0])
 	default:
-		if err := s.checkPoint(resp, set, q, pick); err != nil {
+		if err := s.checkPoint(resp, q, pick); err != nil {
 			return err
 		}
 	}
-	s.addTaken(resp, set, q, pick, before)
+	s.addTaken(resp, q, pick, before)
 	return nil
 }
 
 // addTaken accounts for the messages in resp.Body[before:].
-func (s *Service) addTaken(resp *Response, set *Settings, q *queue, pick *selection, before int) {
+func (s *Service) addTaken(resp *Response, q *queue, pick *selection, before int) {
 	req, flag, at, offsets := resp.req, FlagOf(q.topic), pick.start, pick.offsets
 	if req.Lite == nil {
 		resp.infos.add(flag, q.queueID, at, offsets)
 	}
-	if flag != NormalTopic && !set.ReturnRetryTopic {
+	if flag != NormalTopic && !resp.set.ReturnRetryTopic {
 		resp.Body = recode(resp.Body, before, req.Topic, offsets, Receipt{StartOffset: at, PopTime: resp.PopTime,
 			Invisible: req.Invisible, ReviveQID: resp.ReviveQID, Flag: flag, Broker: s.o.BrokerName, QueueID: q.queueID})
 	}
 	resp.held = append(resp.held, held{q.queueKey, at, offsets})
 	resp.Count += len(offsets)
 	resp.Taken = append(resp.Taken, Taken{q.topic, q.queueID, len(offsets), len(resp.Body) - before})
-	if set.Log {
+	if resp.set.Log {
 		s.trace("popped", q.queueKey, "offset", int64(at), "messages", len(offsets), "popTime", resp.PopTime, "invisible",
 			req.Invisible, "reviveQueue", resp.ReviveQID)
 	}
