@@ -1,7 +1,6 @@
 package pop
 
 import (
-	"maps"
 	"slices"
 
 	"skylark/codec"
@@ -47,10 +46,7 @@ func (s *Service) Committed(gq GroupQueue, from, to codec.QueueOffset) {
 // anyMovedBack reports whether a consumer has committed an offset before that of its group's pops, as after a seek. No note
 // tells of that, so a start would undo it until the table is saved.
 func (s *Service) anyMovedBack() bool {
-	s.mu.Lock()
-	list := slices.Collect(maps.Values(s.queues))
-	s.mu.Unlock()
-	return slices.ContainsFunc(list, func(q *queue) bool {
+	return slices.ContainsFunc(s.allQueues(), func(q *queue) bool {
 		if !q.mu.TryLock() { // a pop sees to that itself, and may wait for the disk
 			return false
 		}

@@ -93,6 +93,12 @@ func (s *Service) peekQueue(k queueKey) *queue {
 	return s.queues[k]
 }
 
+func (s *Service) allQueues() []*queue {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Collect(maps.Values(s.queues))
+}
+
 // wakeQueue has one waiter of each kind look at a queue.
 func (s *Service) wakeQueue(k queueKey) {
 	if q := s.peekQueue(k); q != nil {
@@ -194,15 +200,7 @@ func (s *Service) Forget(match func(topic, group string) bool) {
 			s.queue(d.queueKey)
 		}
 	})
-	s.mu.Lock()
-	var list []*queue
-	for k, q := range s.queues {
-		if match(k.topic, k.group) {
-			list = append(list, q)
-		}
-	}
-	s.mu.Unlock()
-	for _, q := range list {
+	for _, q := range slices.DeleteFunc(s.allQueues(), func(q *queue) bool { return !match(q.topic, q.group) }) {
 		q.mu.Lock()
 		q.wait, q.next = nil, -1
 		q.movedTo.Store(nil)

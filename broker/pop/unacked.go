@@ -52,30 +52,26 @@ func (s *Service) Unacked(group string, from codec.QueueOffset) map[GroupQueue]U
 		add(k, offsets, false)
 	}
 	s.addKeyed(out, group, from)
-	ahead, open := map[queueKey][]int64{}, map[queueKey][]codec.QueueOffset{}
+	orders := map[queueKey]*orderInfo{}
 	s.order.each(func(k queueKey, o *orderInfo) {
-		q := GroupQueue{k.topic, k.group, k.queueID}
-		u, changed := out[q] // the group has changed its kind
-		if u.ByKey != nil || group != "" && k.group != group {
-			return
-		}
-		committed, _ := s.o.Offsets.Query(k.group, k.topic, k.queueID)
-		if !changed {
-			open[k] = o.openFrom(committed)
-		}
-		if acked := o.ackedFrom(committed); len(acked) > 0 {
-			ahead[k] = acked
+		if group == "" || k.group == group {
+			orders[k] = o.clone()
 		}
 	})
-	for k, offsets := range open { // without the lock, since it may read the disk
-		add(k, offsets, true)
-	}
-	for k, acked := range ahead {
-		q, first := GroupQueue{k.topic, k.group, k.queueID}, max(s.committed(k), s.o.Store.MinOffset(k.topic, k.queueID))
+	for k, o := range orders { // without the lock, since it may read the disk
+		q := GroupQueue{k.topic, k.group, k.queueID}
+		committed, _ := s.o.Offsets.Query(k.group, k.topic, k.queueID)
+		if _, changed := out[q]; !changed { // else the group has changed its kind
+			add(k, o.openFrom(committed), true)
+		}
 		u, ok := out[q]
-		if !ok {
+		acked, first := o.ackedFrom(committed), max(committed, s.o.Store.MinOffset(k.topic, k.queueID))
+		switch {
+		case u.ByKey != nil || len(acked) == 0:
+			continue
+		case !ok:
 			u.Ordered, u.First, u.Last = true, first, first-1
-		} else if !u.Ordered { // buffered pops may be ahead of the offset
+		case !u.Ordered: // buffered pops may be ahead of the offset
 			next, _ := s.Position(k.topic, k.group, k.queueID)
 			first = max(first, next)
 		}
