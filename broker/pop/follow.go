@@ -23,6 +23,7 @@ type reader struct {
 	origin, copiesUntil codec.PhyOffset
 	// revived has the check points that have reached each revive queue, in order. Some may be settled.
 	revived map[int32][]entry
+	passed  reviveOffsets
 	// timerTime is the time before which all that was due has left the timer and was read.
 	timerTime int64
 	// read counts all records. unsaved counts those of POP, and the timer's others a little.

@@ -44,7 +44,6 @@ type ReviveService struct {
 	swept, turned time.Time
 	sweptAt       codec.PhyOffset // the end of the log at the last sweep
 	behind        atomic.Int64    // ms
-	passed        reviveOffsets
 }
 
 func (r *ReviveService) start() {
@@ -91,7 +90,7 @@ func (r *ReviveService) turn() {
 			r.returnExpired(t, timerTime)
 		}
 	}
-	r.advanceOffsets(t)
+	s.advanceOffsets(t)
 }
 
 // Behind is how long the oldest check point has been over whose messages are not returned yet.

@@ -7,7 +7,6 @@ import "skylark/codec"
 
 // reviveOffsets wait until the log is confirmed up to end. Otherwise they could outlast the returns that they stand for.
 type reviveOffsets struct {
-	of      *table
 	offsets []codec.QueueOffset
 	end     codec.PhyOffset
 }
@@ -29,19 +28,19 @@ func (s *Service) reviveQueue(id int32) queueKey {
 func (s *Service) reviveOffset(id int32) codec.QueueOffset { return s.committed(s.reviveQueue(id)) }
 
 // advanceOffsets moves each revive offset up to the first check point that is open.
-func (r *ReviveService) advanceOffsets(t *table) {
-	s, p := r.s, &r.passed
+func (s *Service) advanceOffsets(t *table) {
 	s.following.Lock()
 	defer s.following.Unlock()
-	if !t.serving.Load() || p.of == t && t.position < p.end {
+	p := &t.passed
+	if !t.serving.Load() || t.position < p.end {
 		return
 	}
 	for id, at := range p.offsets {
-		if p.of == t && at >= 0 && at != s.reviveOffset(int32(id)) {
+		if at >= 0 && at != s.reviveOffset(int32(id)) {
 			s.setOffset(s.reviveQueue(int32(id)), at)
 		}
 	}
-	p.of, p.offsets = t, p.offsets[:0]
+	p.offsets = p.offsets[:0]
 	for _, c := range t.cursors[1:] {
 		if e, ok := t.firstRevived(c.id, -1); ok {
 			c.next = e.reviveAt

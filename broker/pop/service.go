@@ -227,7 +227,7 @@ func (s *Service) Close() {
 	s.advanceAll()
 	for range 2 { // to find them, and to commit them
 		_ = s.CatchUp() // the next start reads the rest
-		s.revive.advanceOffsets(s.table.Load())
+		s.advanceOffsets(s.table.Load())
 	}
 	if err := s.SaveTable(math.MaxInt64); err != nil {
 		s.o.Log.Warn("the next start reads more of the log", "error", err)
