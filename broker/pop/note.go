@@ -36,7 +36,7 @@ func (s *Service) putNote(n *note) (store.PutResult, error) {
 	host := s.o.StoreHost()
 	return s.put(&codec.Message{Topic: s.reviveTopic, BornTimestamp: s.o.Clock.Millis(), BornHost: host, StoreHost: host,
 		Body: append(body, n.detail...), Properties: codec.AppendProperty(nil, codec.PropTags, tagNote),
-		TagsCode: tagsCodes[tagNote]})
+		TagsCode: tagsCode(tagNote)})
 }
 
 func parseNote(body []byte) (note, error) {

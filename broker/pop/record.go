@@ -193,7 +193,7 @@ func (s *Service) ackRecord(a *ackRecord, reviveQID int32, reviveTime int64) (*c
 func (s *Service) reviveRecord(text, props []byte, tag string, reviveQID int32) (*codec.Message, error) {
 	host := s.o.StoreHost()
 	m := &codec.Message{Topic: s.reviveTopic, QueueID: reviveQID, BornTimestamp: s.o.Clock.Millis(),
-		BornHost: host, StoreHost: host, Body: text, Properties: props, TagsCode: tagsCodes[tag], WaitStoreMsgOK: true}
+		BornHost: host, StoreHost: host, Body: text, Properties: props, TagsCode: tagsCode(tag), WaitStoreMsgOK: true}
 	if s.acting.Load() {
 		return m, nil // it goes to the timer of another broker
 	}
@@ -203,11 +203,7 @@ func (s *Service) reviveRecord(text, props []byte, tag string, reviveQID int32) 
 	return m, nil
 }
 
-var tagsCodes, tagsByCode = func() (map[string]int64, map[int64]string) {
-	codes, tags := map[string]int64{}, map[int64]string{}
-	for _, tag := range []string{tagCheckPoint, tagAck, tagBatchAck, tagNote} {
-		code := codec.TagsCode([]byte(tag))
-		codes[tag], tags[code] = code, tag
-	}
-	return codes, tags
-}()
+func tagsCode(tag string) int64 { return codec.TagsCode([]byte(tag)) }
+
+var tagsByCode = map[int64]string{tagsCode(tagCheckPoint): tagCheckPoint, tagsCode(tagAck): tagAck,
+	tagsCode(tagBatchAck): tagBatchAck, tagsCode(tagNote): tagNote}
