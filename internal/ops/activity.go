@@ -12,11 +12,7 @@ import (
 
 // activity returns nil for a broker that does not know the request, such as Java's.
 func (s *Session) activity(ctx context.Context, b Broker, h *insight.ActivityHeader) (*insight.Activity, error) {
-	a, err := decodeInsight[*insight.Activity](s.Call(ctx, b, Request(codec.ReqGetActivity, h)))
-	if insight.IsUnsupported(err) {
-		return nil, nil
-	}
-	return a, err
+	return decodeOptional[*insight.Activity](s.Call(ctx, b, Request(codec.ReqGetActivity, h)))
 }
 
 // HistoryArgs select a topic, a group, or else the brokers.

@@ -46,11 +46,7 @@ func (h *holdings) offsetsOf(group, topic string) map[int32]codec.QueueOffset {
 }
 
 func (s *Session) retirementOf(ctx context.Context, b Broker) (*insight.Retirement, error) {
-	r, err := decodeInsight[*insight.Retirement](s.Call(ctx, b, Request(codec.ReqGetRetirement, nil)))
-	if insight.IsUnsupported(err) {
-		return nil, nil
-	}
-	return r, err
+	return decodeOptional[*insight.Retirement](s.Call(ctx, b, Request(codec.ReqGetRetirement, nil)))
 }
 
 func (s *Session) holdingsOf(ctx context.Context, b Broker) (*holdings, error) {
@@ -59,10 +55,7 @@ func (s *Session) holdingsOf(ctx context.Context, b Broker) (*holdings, error) {
 	groups, groupErr := Decode[body.SubscriptionGroupWrapper](get(codec.ReqGetAllSubscriptionGroupConfig))
 	offsets, offsetErr := Decode[body.ConsumerOffsetSerializeWrapper](get(codec.ReqGetAllConsumerOffset))
 	settings, settingErr := s.BrokerSettings(ctx, b)
-	mirrors, mirrorErr := decodeInsight[insight.MirrorList](get(codec.ReqListMirrors))
-	if insight.IsUnsupported(mirrorErr) {
-		mirrorErr = nil
-	}
+	mirrors, mirrorErr := decodeOptional[insight.MirrorList](get(codec.ReqListMirrors))
 	retirement, err := s.retirementOf(ctx, b)
 	h := &holdings{b, metadata{topics: topics.TopicConfigTable, groups: groups.SubscriptionGroupTable,
 		static: topics.TopicQueueMappingDetailMap},

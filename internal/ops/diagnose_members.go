@@ -25,11 +25,7 @@ func (s *Session) checkMembers(ctx context.Context, group string) (c memberCheck
 	probe.down = maps.Clone(s.down)
 	s.mu.Unlock()
 	all, _ := Gather(ctx, probe, Only(readers...), func(b Broker) (insight.MemberCheck, error) {
-		check, err := decodeInsight[insight.MemberCheck](probe.Call(ctx, b, Request(codec.ReqInspectGroup, h)))
-		if insight.IsUnsupported(err) {
-			err = nil
-		}
-		return check, err
+		return decodeOptional[insight.MemberCheck](probe.Call(ctx, b, Request(codec.ReqInspectGroup, h)))
 	})
 	asked := len(all)
 	c.answers = slices.DeleteFunc(all, func(a Answer[insight.MemberCheck]) bool { return !a.Value.Checked })

@@ -113,10 +113,7 @@ func (sum *MirrorSummary) add(m *insight.Mirror) {
 // mirrorLists asks each replica group. Java's have no mirrors.
 func (s *Session) mirrorLists(ctx context.Context, h *insight.MirrorHeader) ([]Answer[[]insight.Mirror], error) {
 	return Gather(ctx, s, s.Readers, func(b Broker) ([]insight.Mirror, error) {
-		list, err := decodeInsight[insight.MirrorList](s.Call(ctx, b, Request(codec.ReqListMirrors, h)))
-		if insight.IsUnsupported(err) {
-			return nil, nil
-		}
+		list, err := decodeOptional[insight.MirrorList](s.Call(ctx, b, Request(codec.ReqListMirrors, h)))
 		for i := range list.Mirrors {
 			if b.ID != codec.MasterID {
 				list.Mirrors[i].Problem = s.textf("%s has no master", b.Name)

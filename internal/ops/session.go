@@ -211,6 +211,14 @@ func decodeInsight[T any](resp *codec.Command, err error) (v T, _ error) {
 	return v, err
 }
 
+// decodeOptional is decodeInsight with the zero value for a broker that does not know the request, such as Java's.
+func decodeOptional[T any](resp *codec.Command, err error) (v T, _ error) {
+	if insight.IsUnsupported(err) {
+		return v, nil
+	}
+	return decodeInsight[T](resp, err)
+}
+
 // Answer is what one broker said.
 type Answer[T any] struct {
 	Broker Broker
