@@ -64,14 +64,16 @@ func (s *Session) strandedQueues(ctx context.Context, g *Group) (list []stranded
 	return list
 }
 
+// mappedShares asks the masters for their shares of a static topic. One that has no mapping runs without its store.
+func (s *Session) mappedShares(ctx context.Context, topic string) []Answer[topicShare] {
+	shares, _ := Ask[topicShare](ctx, s, s.Masters, shareRequest(topic))
+	return slices.DeleteFunc(shares, func(r Answer[topicShare]) bool { return r.Value.MappingDetail == nil })
+}
+
 func (s *Session) strandedIn(ctx context.Context, g *Group, topic string) (list []stranded) {
-	h := &codec.TopicRequestHeader{TopicHeader: codec.TopicHeader{Logical: new(true)}, Topic: topic}
-	shares, _ := Ask[topicShare](ctx, s, s.Masters, Request(codec.ReqGetTopicConfig, h))
-	up := map[string]Broker{}
+	shares, up := s.mappedShares(ctx, topic), map[string]Broker{}
 	for _, r := range shares {
-		if r.Value.MappingDetail != nil { // else it runs without its store
-			up[r.Broker.Name] = r.Broker
-		}
+		up[r.Broker.Name] = r.Broker
 	}
 	hasBegun := func(it body.LogicQueueMappingItem) bool {
 		at, err := s.storedOffset(ctx, up[it.BrokerName], g.Name, topic, it.QueueID)
@@ -79,9 +81,6 @@ func (s *Session) strandedIn(ctx context.Context, g *Group, topic string) (list 
 	}
 	unordered := g.popsWithoutOrder(topic)
 	for _, r := range shares {
-		if r.Value.MappingDetail == nil {
-			continue
-		}
 		queues := r.Value.MappingDetail.HostedQueues
 		for _, id := range slices.Sorted(maps.Keys(queues)) {
 			items, down := queues[id], -1
@@ -105,16 +104,12 @@ func (s *Session) strandedIn(ctx context.Context, g *Group, topic string) (list 
 // leadsAllQueues reports whether a topic is static, and the masters that are up lead all its queues. Any other broker then
 // has only former segments.
 func (s *Session) leadsAllQueues(ctx context.Context, topic string) bool {
-	h := &codec.TopicRequestHeader{TopicHeader: codec.TopicHeader{Logical: new(true)}, Topic: topic}
-	shares, _ := Ask[topicShare](ctx, s, s.Masters, Request(codec.ReqGetTopicConfig, h))
 	led, total := map[int32]bool{}, 0
-	for _, r := range shares {
-		if m := r.Value.MappingDetail; m != nil {
-			total = max(total, int(m.TotalQueues))
-			for id, items := range m.HostedQueues {
-				if len(items) > 0 && items[len(items)-1].BrokerName == r.Broker.Name {
-					led[id] = true
-				}
+	for _, r := range s.mappedShares(ctx, topic) {
+		total = max(total, int(r.Value.MappingDetail.TotalQueues))
+		for id, items := range r.Value.MappingDetail.HostedQueues {
+			if len(items) > 0 && items[len(items)-1].BrokerName == r.Broker.Name {
+				led[id] = true
 			}
 		}
 	}

@@ -227,8 +227,7 @@ func (s *Session) reset(ctx context.Context, b Broker, a *ResetArgs, millis int6
 	settings, unknown := s.BrokerSettings(ctx, b)
 	inBroker := settings["useServerSideResetOffset"] == "true"
 	if !inBroker && mapped { // a commit would not take the group back in the later segments of a static topic's queue
-		logical := &codec.TopicRequestHeader{TopicHeader: codec.TopicHeader{Logical: new(true)}, Topic: a.Topic}
-		share, _ := Decode[topicShare](s.Call(ctx, b, Request(codec.ReqGetTopicConfig, logical)))
+		share, _ := Decode[topicShare](s.Call(ctx, b, shareRequest(a.Topic)))
 		inBroker = share.MappingDetail != nil
 	}
 	members, err := s.Connections(ctx, b, a.Group)

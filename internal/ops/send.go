@@ -92,11 +92,16 @@ func (s *Session) SendMessage(ctx context.Context, a *SendArgs) (*Plan, error) {
 // topicShare is a broker's part of a topic. Only that of a static topic has a mapping.
 type topicShare = body.TopicConfigAndQueueMapping
 
+// shareRequest asks for a topicShare.
+func shareRequest(topic string) *codec.Command {
+	h := &codec.TopicRequestHeader{TopicHeader: codec.TopicHeader{Logical: new(true)}, Topic: topic}
+	return Request(codec.ReqGetTopicConfig, h)
+}
+
 // topicShares is TopicConfigs with the mappings.
 func (s *Session) topicShares(ctx context.Context, pick Selector, topic string) ([]Answer[*topicShare], error) {
-	h := &codec.TopicRequestHeader{TopicHeader: codec.TopicHeader{Logical: new(true)}, Topic: topic}
 	shares, err := Gather(ctx, s, pick, func(b Broker) (*topicShare, error) {
-		share, err := Decode[*topicShare](s.Call(ctx, b, Request(codec.ReqGetTopicConfig, h)))
+		share, err := Decode[*topicShare](s.Call(ctx, b, shareRequest(topic)))
 		if insight.IsUnsupported(err) {
 			table, err := s.topicTable(ctx, b)
 			if table[topic] == nil {
