@@ -26,7 +26,8 @@ const maxEntryValues = 1000
 
 // manifestReader gathers the entries of a file.
 type manifestReader struct {
-	entries  []manifestEntry
+	topics, groups, users, settings []manifestEntry
+
 	problems []error
 	lines    map[string]int // of each entry, by kind, name and brokers
 	values   int            // how many more the entries may have: aliases must not make much of a small file
@@ -71,19 +72,7 @@ func parseInCuts(text string, afterMarks int) ([]manifestEntry, []error) {
 		}
 		sections += len(node.Content[0].Content)
 	}
-	rank := func(e manifestEntry) int {
-		switch e.spec.(type) {
-		case *TopicSpec:
-			return 0
-		case *GroupSpec:
-			return 1
-		case *UserLimits:
-			return 2
-		}
-		return 3
-	}
-	slices.SortStableFunc(r.entries, func(a, b manifestEntry) int { return rank(a) - rank(b) })
-	return r.entries, r.problems
+	return slices.Concat(r.topics, r.groups, r.users, r.settings), r.problems
 }
 
 func (r *manifestReader) addDocument(node *yaml.Node) error {
@@ -102,16 +91,17 @@ func (r *manifestReader) addDocument(node *yaml.Node) error {
 	if err := decodeStrictly(node, &doc); err != nil {
 		return err
 	}
-	for i, item := range slices.Concat(doc.Topics, doc.Groups, doc.Users, doc.Settings) {
-		e := manifestEntry{item.Line, &SettingSpec{}}
-		switch i -= len(doc.Topics); {
-		case i < 0:
-			e.spec = &TopicSpec{}
-		case i < len(doc.Groups):
-			e.spec = &GroupSpec{}
-		case i < len(doc.Groups)+len(doc.Users):
-			e.spec = &UserLimits{}
-		}
+	r.topics = appendEntries[TopicSpec](r, r.topics, doc.Topics)
+	r.groups = appendEntries[GroupSpec](r, r.groups, doc.Groups)
+	r.users = appendEntries[UserLimits](r, r.users, doc.Users)
+	r.settings = appendEntries[SettingSpec](r, r.settings, doc.Settings)
+	return nil
+}
+
+// appendEntries reads items as specs of type S. It leaves out those that it adds to the problems.
+func appendEntries[S any](r *manifestReader, entries []manifestEntry, items []yaml.Node) []manifestEntry {
+	for _, item := range items {
+		e := manifestEntry{item.Line, new(S)}
 		if len(r.problems) > maxProblems {
 			break
 		} else if err := e.fill(&item); err != nil {
@@ -119,10 +109,10 @@ func (r *manifestReader) addDocument(node *yaml.Node) error {
 		} else if what := e.label(); r.lines[what.Error()] > 0 {
 			r.problems = append(r.problems, errorf("line %d: line %d already has %s", e.line, r.lines[what.Error()], what))
 		} else {
-			r.entries, r.lines[what.Error()] = append(r.entries, e), e.line
+			entries, r.lines[what.Error()] = append(entries, e), e.line
 		}
 	}
-	return nil
+	return entries
 }
 
 // label names the topic or group, with its brokers if it has any.
