@@ -205,5 +205,15 @@ func (st *BrokerStatus) judgeReplication(all []BrokerStatus) {
 
 // ListStats lists the runtime figures of the selected brokers.
 func (s *Session) ListStats(ctx context.Context, a *ListArgs) (*Page[Setting], error) {
-	return s.listValues(ctx, a, func(b Broker) (map[string]string, error) { return s.RuntimeInfo(ctx, b) })
+	answers, err := Gather(ctx, s, s.Brokers, func(b Broker) (RuntimeInfo, error) { return s.RuntimeInfo(ctx, b) })
+	var list []Setting
+	for _, r := range answers {
+		for key, value := range r.Value {
+			if a.matches(key) {
+				list = append(list, Setting{r.Broker.Name, r.Broker.Addr, key, value})
+			}
+		}
+	}
+	slices.SortStableFunc(list, func(a, b Setting) int { return strings.Compare(a.Key, b.Key) })
+	return pageOf(*a, list), err
 }

@@ -71,19 +71,6 @@ func (p *Plan) addRequest(s *Session, b Broker, action string, req *codec.Comman
 	})
 }
 
-// planRequests plans the same request for each selected broker.
-func (s *Session) planRequests(ctx context.Context, pick Selector, action string, req *codec.Command) (*Plan, error) {
-	brokers, err := pick(ctx)
-	if err == nil && len(brokers) == 0 {
-		err = errNoBroker
-	}
-	p := &Plan{}
-	for _, b := range brokers {
-		p.addRequest(s, b, action, req)
-	}
-	return p, err
-}
-
 // destructive marks the plan that another function returns.
 func destructive(p *Plan, err error) (*Plan, error) {
 	if err == nil {

@@ -45,21 +45,6 @@ func (s *Session) BrokerSettings(ctx context.Context, b Broker) (map[string]stri
 	return DecodeSettings(s.Call(ctx, b, Request(codec.ReqGetBrokerConfig, nil)))
 }
 
-func (s *Session) listValues(ctx context.Context, a *ListArgs, read func(Broker) (map[string]string, error),
-) (*Page[Setting], error) {
-	answers, err := Gather(ctx, s, s.Brokers, read)
-	var list []Setting
-	for _, r := range answers {
-		for key, value := range r.Value {
-			if a.matches(key) {
-				list = append(list, Setting{r.Broker.Name, r.Broker.Addr, key, value})
-			}
-		}
-	}
-	slices.SortStableFunc(list, func(a, b Setting) int { return strings.Compare(a.Key, b.Key) })
-	return pageOf(*a, list), err
-}
-
 // SettingArgs name a new value.
 type SettingArgs struct {
 	Key   string  `json:"key" arg:"KEY"`

@@ -96,12 +96,15 @@ func (s *Session) AccountHolders(ctx context.Context) ([]Broker, error) {
 }
 
 func (s *Session) changeAccount(ctx context.Context, action string, req *codec.Command) (*Plan, error) {
-	p, err := s.planRequests(ctx, s.AccountHolders, action, req)
-	for i, step := range p.Steps {
-		p.Steps[i].run = func(ctx context.Context) (string, error) {
-			note, err := step.run(ctx)
+	holders, err := s.AccountHolders(ctx)
+	p := &Plan{}
+	for _, b := range holders {
+		step := p.addRequest(s, b, action, req)
+		send := step.run
+		step.run = func(ctx context.Context) (string, error) {
+			note, err := send(ctx)
 			if insight.IsUnsupported(err) {
-				err = errorf("%s keeps no accounts; it needs ACL 2.0, which `skylark secure init` sets up", step.Server)
+				err = errorf("%s keeps no accounts; it needs ACL 2.0, which `skylark secure init` sets up", b.String())
 			}
 			return note, err
 		}
