@@ -94,12 +94,11 @@ func (run *retiring) lagOfConnected(ctx context.Context, l *look, g *broadcastGr
 // filledQueues returns the master's queues of some topics that have messages and are offered to broadcasters.
 func (l *look) filledQueues(ctx context.Context, topics []string) (list []Queue, _ error) {
 	if l.topics == nil {
-		all, err := Decode[body.TopicConfigAndMappingSerializeWrapper](
-			l.Call(ctx, l.master, Request(codec.ReqGetAllTopicConfig, nil)))
+		table, err := l.topicTable(ctx, l.master)
 		if err != nil {
 			return nil, err
 		}
-		l.topics = all.TopicConfigTable
+		l.topics = table
 	}
 	for _, topic := range topics {
 		c := l.topics[topic]

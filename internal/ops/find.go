@@ -146,11 +146,11 @@ func (s *Session) topicsToSearch(ctx context.Context, named string) (topics []st
 		}
 		return []string{named}, err
 	}
-	page, _, err := s.listTopics(ctx, &NameListArgs{})
-	if page.Total > maxSearchedTopics {
-		return nil, Invalidf("name the topic: %d are too many to search", page.Total)
+	all, _, err := s.listTopics(ctx, NameListArgs{})
+	if len(all) > maxSearchedTopics {
+		return nil, Invalidf("name the topic: %d are too many to search", len(all))
 	}
-	for _, t := range page.Items {
+	for _, t := range all {
 		topics = append(topics, t.Name)
 	}
 	return topics, err

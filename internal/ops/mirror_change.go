@@ -86,8 +86,8 @@ func (s *Session) CreateMirror(ctx context.Context, a *CreateMirrorArgs) (*Plan,
 		return nil, Invalidf("pop-hold %q is not a time such as 15m", a.PopHold)
 	}
 	masters, err := s.Masters(ctx)
-	if err = cmp.Or(err, s.requireComplete()); err != nil || len(masters) == 0 {
-		return nil, cmp.Or(err, errNoBroker)
+	if err = cmp.Or(err, s.requireComplete()); err != nil {
+		return nil, err
 	}
 	spec := insight.MirrorSpec{From: from, Topics: a.Topics, Groups: a.Groups, PullGroup: a.PullGroup, Rate: a.Rate,
 		PopHoldMillis: hold.Milliseconds(), AcceptDiverged: a.AcceptDiverged, RouteToSource: a.RouteToSource}

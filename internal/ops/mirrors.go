@@ -213,12 +213,10 @@ type MirrorQueue struct {
 
 func mirrorQueues(b Broker, t insight.MirrorTopic) (rows []MirrorQueue) {
 	for _, q := range t.Queues {
-		row := MirrorQueue{Topic: t.Name, Broker: b.Name, Queue: q.ID, CopiedTo: q.Next, Problem: q.Problem}
+		row := MirrorQueue{Topic: t.Name, Broker: b.Name, Queue: q.ID, CopiedTo: q.Next, Problem: q.Problem,
+			LastMessage: fromMillis(q.LastTime)}
 		if q.SourceEnd >= 0 {
 			row.SourceEnd = &q.SourceEnd
-		}
-		if q.LastTime > 0 {
-			row.LastMessage = time.UnixMilli(q.LastTime)
 		}
 		if t.State != insight.Held || q.Problem != "" {
 			rows = append(rows, row)

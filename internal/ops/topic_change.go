@@ -296,9 +296,7 @@ func (s *Session) nameServersOf(ctx context.Context, brokers []Broker) []string 
 
 // planDeletion removes the route only after the brokers have agreed, because name servers check no rights.
 func (s *Session) planDeletion(ctx context.Context, p *Plan, name string, holders []Answer[*body.TopicConfig]) {
-	var brokers []Broker
 	for _, r := range holders {
-		brokers = append(brokers, r.Broker)
 		req := Request(codec.ReqDeleteTopicInBroker, &codec.TopicRequestHeader{Topic: name})
 		p.addRequest(s, r.Broker, s.textf("delete topic %s and its messages", name), req).needsEarlier = true
 	}
@@ -309,7 +307,7 @@ func (s *Session) planDeletion(ctx context.Context, p *Plan, name string, holder
 		s.warnf("the route of %s is left to the name servers, since other brokers may have the topic", name)
 		return
 	}
-	for _, addr := range s.nameServersOf(ctx, brokers) {
+	for _, addr := range s.nameServersOf(ctx, answerers(holders)) {
 		server := s.textf("name server %s", addr)
 		step := p.add(server, s.textf("delete the route of %s", name), func(ctx context.Context) (string, error) {
 			h := &codec.DeleteTopicInNamesrvRequestHeader{Topic: name, ClusterName: s.Cluster}

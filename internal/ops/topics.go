@@ -73,8 +73,8 @@ func (s *Session) ListTopics(ctx context.Context, a *TopicListArgs) (*Page[*Topi
 	if err != nil {
 		return nil, err
 	}
-	all, brokers, err := s.listTopics(ctx, &NameListArgs{ListArgs{Search: a.Search}, a.System})
-	java := s.listTraffic(ctx, brokers, all.Items)
+	all, brokers, err := s.listTopics(ctx, a.NameListArgs)
+	java := s.listTraffic(ctx, brokers, all)
 	costly := map[string]func([]*TopicSummary){
 		"size": func(list []*TopicSummary) { s.listDiskUse(ctx, brokers, list) },
 		"in": func(list []*TopicSummary) {
@@ -84,19 +84,19 @@ func (s *Session) ListTopics(ctx context.Context, a *TopicListArgs) (*Page[*Topi
 		},
 	}
 	if fetch := costly[a.Sort]; fetch != nil {
-		fetch(all.Items)
+		fetch(all)
 		delete(costly, a.Sort)
 	}
-	slices.SortFunc(all.Items, order)
-	page := pageOf(a.ListArgs, all.Items)
+	slices.SortFunc(all, order)
+	page := pageOf(a.ListArgs, all)
 	for _, fetch := range costly {
 		fetch(page.Items)
 	}
 	return page, err
 }
 
-// listTopics leaves out the traffic and the disk use, and returns the brokers that have answered.
-func (s *Session) listTopics(ctx context.Context, a *NameListArgs) (*Page[*TopicSummary], []Broker, error) {
+// listTopics returns all matching topics by name, without traffic and disk use, and the brokers that have answered.
+func (s *Session) listTopics(ctx context.Context, a NameListArgs) ([]*TopicSummary, []Broker, error) {
 	tables, err := Gather(ctx, s, s.Readers, func(b Broker) (topicTable, error) { return s.topicTable(ctx, b) })
 	byName := map[string]*TopicSummary{}
 	for _, r := range tables {
@@ -113,13 +113,13 @@ func (s *Session) listTopics(ctx context.Context, a *NameListArgs) (*Page[*Topic
 		}
 	}
 	byText := func(a, b *TopicSummary) int { return cmp.Compare(a.Name, b.Name) }
-	return pageOf(a.ListArgs, slices.SortedFunc(maps.Values(byName), byText)), answerers(tables), err
+	return slices.SortedFunc(maps.Values(byName), byText), answerers(tables), err
 }
 
 // TopicNames returns the names that the user may list. It ignores errors, since it serves hints and completion.
 func (s *Session) TopicNames(ctx context.Context, system bool) (names []string) {
-	page, _, _ := s.listTopics(ctx, &NameListArgs{System: system})
-	for _, t := range page.Items {
+	all, _, _ := s.listTopics(ctx, NameListArgs{System: system})
+	for _, t := range all {
 		names = append(names, t.Name)
 	}
 	return names
