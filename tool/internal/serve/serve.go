@@ -7,10 +7,8 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"maps"
 	"os"
 	"runtime/pprof"
-	"slices"
 	"strings"
 	"time"
 
@@ -152,10 +150,9 @@ func newLogger(w io.Writer, levels string, asJSON bool) (*slog.Logger, error) {
 		h.parts[part] = level
 	}
 	h.level = h.parts[""]
-	lowest := min(h.level, slices.Min(slices.Collect(maps.Values(h.parts))))
-	h.Handler = slog.NewTextHandler(w, &slog.HandlerOptions{Level: lowest})
+	h.Handler = slog.NewTextHandler(w, nil) // only h decides which levels are enabled
 	if asJSON {
-		h.Handler = slog.NewJSONHandler(w, &slog.HandlerOptions{Level: lowest, ReplaceAttr: readable})
+		h.Handler = slog.NewJSONHandler(w, &slog.HandlerOptions{ReplaceAttr: readable})
 	}
 	return slog.New(h), nil
 }
