@@ -16,16 +16,11 @@ func (f *flags) addLocalProxy(enabled bool) {
 
 // takeProxySettings removes the key=value arguments that only a proxy knows from args, and returns them.
 func takeProxySettings(args *config.File, brokerSet, proxySet *config.Set) *config.File {
-	taken := &config.File{Name: args.Name}
-	args.Entries = slices.DeleteFunc(args.Entries, func(e config.Entry) bool {
+	return &config.File{Name: args.Name, Entries: takeEntries(args, func(e config.Entry) bool {
 		_, ofBroker := brokerSet.Lookup(e.Key)
-		if _, ofProxy := proxySet.Lookup(e.Key); ofBroker || !ofProxy {
-			return false
-		}
-		taken.Entries = append(taken.Entries, e)
-		return true
-	})
-	return taken
+		_, ofProxy := proxySet.Lookup(e.Key)
+		return ofProxy && !ofBroker
+	})}
 }
 
 // loadLocalProxy returns the settings of a broker's gRPC port, from -pc and from its part of the arguments. Without -pc it

@@ -41,7 +41,7 @@ func (s *standaloneFlags) run(f *flags, settings *config.File, log *slog.Logger)
 	if err != nil {
 		return err
 	}
-	ports := takeEntries(settings, "networkPorts")
+	ports := takeEntries(settings, func(e config.Entry) bool { return e.Key == "networkPorts" })
 	if err := loadStandaloneBroker(set, f.file, s.data, settings, log); err != nil {
 		return err
 	}
@@ -95,10 +95,10 @@ func (s *standaloneFlags) run(f *flags, settings *config.File, log *slog.Logger)
 	return f.serve(log, nil, sys.Close)
 }
 
-// takeEntries removes the entries of a key from f and returns them.
-func takeEntries(f *config.File, key string) []config.Entry {
-	taken := slices.DeleteFunc(slices.Clone(f.Entries), func(e config.Entry) bool { return e.Key != key })
-	f.Entries = slices.DeleteFunc(f.Entries, func(e config.Entry) bool { return e.Key == key })
+// takeEntries removes the matching entries from f and returns them.
+func takeEntries(f *config.File, matches func(config.Entry) bool) []config.Entry {
+	taken := slices.DeleteFunc(slices.Clone(f.Entries), func(e config.Entry) bool { return !matches(e) })
+	f.Entries = slices.DeleteFunc(f.Entries, matches)
 	return taken
 }
 
