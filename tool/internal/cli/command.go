@@ -87,12 +87,12 @@ func (r *runner) newClient() (*client.Client, error) {
 	return client.New(client.Options{Credentials: user, TLS: tlsConfig, Dialer: r.dialer}), nil
 }
 
-// words turns maxRetries into max-retries, with any separator.
-func words(name string, separator rune) string {
+// words turns maxRetries into max-retries.
+func words(name string) string {
 	var b strings.Builder
 	for _, c := range name {
 		if unicode.IsUpper(c) {
-			b.WriteRune(separator)
+			b.WriteByte('-')
 		}
 		b.WriteRune(unicode.ToLower(c))
 	}
@@ -111,7 +111,7 @@ func (r *runner) newCommand(verb string, op ops.Operation) *cobra.Command {
 			cmd.Use, positional = cmd.Use+" "+p.Arg, append(positional, p)
 			name := strings.ToLower(p.Arg) // people who know mqadmin or kubectl expect flags
 			cmd.Flags().VarP(p, name, argumentShorthands[name], "an alternative to the argument "+p.Arg)
-		} else if f := cmd.Flags().VarPF(p, words(p.Name, '-'), p.Short, p.Help); p.Type() == "bool" {
+		} else if f := cmd.Flags().VarPF(p, words(p.Name), p.Short, p.Help); p.Type() == "bool" {
 			f.NoOptDefVal = "true"
 		}
 	}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"text/tabwriter"
 	"time"
 
@@ -82,7 +81,7 @@ func (c *controllerCommand) run(ctx context.Context) (err error) {
 		if group == nil {
 			return err
 		}
-		return errors.Join(err, c.print(c.term.Out, group))
+		return errors.Join(err, c.print(group))
 	}
 	c.sayContext()
 	group, changed, err := controllers.Change(ctx, c.MemberChange)
@@ -95,14 +94,14 @@ func (c *controllerCommand) run(ctx context.Context) (err error) {
 	if changed {
 		fmt.Fprintln(c.term.Err, "List these members in each controller's controllerDLegerPeers and each broker's controllerAddr.")
 	}
-	return c.print(c.term.Out, group)
+	return c.print(group)
 }
 
-func (c *controllerCommand) print(w io.Writer, group *body.ControllerMembers) error {
+func (c *controllerCommand) print(group *body.ControllerMembers) error {
 	if c.json {
-		return termjson.NewEncoder(w).Encode(group)
+		return termjson.NewEncoder(c.term.Out).Encode(group)
 	}
-	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	table := tabwriter.NewWriter(c.term.Out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "ID\tADDRESS\tROLE\tSTATE")
 	for _, m := range group.Members {
 		role, state := "voter", "unknown"

@@ -72,7 +72,7 @@ func columnsOf(t reflect.Type) (columns []column) {
 		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
 		if name != "" && name != "-" && f.Tag.Get("table") != "-" {
 			tag := f.Tag.Get("table")
-			columns = append(columns, column{words(name, '-'), f.Index, tag == "detail", tag == "optional"})
+			columns = append(columns, column{words(name), f.Index, tag == "detail", tag == "optional"})
 		}
 	}
 	return columns

@@ -126,7 +126,6 @@ func exportConfigs(c *call) error {
 	configs, scale := object{}, object{"namesrvSize": len(c.NameServers)}
 	return c.export("configs.json", object{"brokerConfigs": configs, "clusterScale": scale}, func(b ops.Broker) error {
 		settings, err := c.BrokerSettings(c.ctx, b)
-		settings = maps.Clone(settings)
 		maps.DeleteFunc(settings, func(key, _ string) bool { return !slices.Contains(exportedSettings, key) })
 		configs[b.Name] = settings
 		scale["masterBrokerSize"], scale["slaveBrokerSize"] = len(configs), len(all)-len(configs)
