@@ -151,17 +151,9 @@ func latencyOf(h *hdr.Histogram) Latency {
 	}
 }
 
-// merged is what the shards of one side have measured together.
-type merged struct {
-	total    sums
-	latency  *hdr.Histogram
-	service  *hdr.Histogram
-	failures map[string]int64
-	last     int64
-}
-
-func merge(shards []*shard) merged {
-	m := merged{latency: newHistogram(), service: newHistogram(), failures: map[string]int64{}}
+// merge returns what the shards of one side have measured together.
+func merge(shards []*shard) *shard {
+	m := newShard(true)
 	for _, s := range shards {
 		s.mu.Lock()
 		m.total.add(s.total)
@@ -208,7 +200,7 @@ func compressName(c int32) string {
 }
 
 // fill takes over what was measured.
-func (r *Report) fill(m merged, tl *timeline, open bool) {
+func (r *Report) fill(m *shard, tl *timeline, open bool) {
 	from := tl.measureFrom.Load()
 	r.Seconds = max(float64(m.last-from)/1e9, 0)
 	r.Requests, r.Messages, r.Bytes, r.FailedMessages = m.total.requests, m.total.messages, m.total.bytes, m.total.failed
