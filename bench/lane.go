@@ -90,9 +90,7 @@ func (l *lane) run(ctx context.Context, nc net.Conn) {
 		}
 		var err error
 		if nc, err = dial(ctx, l.p.o, l.addr); err != nil {
-			if !ops.Wait(ctx, pause) {
-				continue // over is true now
-			}
+			ops.Wait(ctx, pause)
 			pause = min(2*pause, lastRedial)
 		}
 	}

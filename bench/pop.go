@@ -24,7 +24,7 @@ import (
 // pop takes messages with POP_MESSAGE and acknowledges each, over all connections, until a pop finds nothing, the count
 // is reached or the time over. What counts are the messages whose ack was answered; latency is from their pop to that.
 func (r *run) pop(ctx context.Context) error {
-	p := &popper{o: r.o, tl: r.tl, stopAt: math.MaxInt64, shards: newShards(r.o.Conns, false)}
+	p, shards := &popper{o: r.o, tl: r.tl, stopAt: math.MaxInt64}, newShards(r.o.Conns, false)
 	var conns []*popConn
 	for i := range r.o.Conns {
 		queues := r.t.byBroker()[i%len(r.t.brokers)]
@@ -40,13 +40,13 @@ func (r *run) pop(ctx context.Context) error {
 			return err
 		}
 		defer nc.Close()
-		conns = append(conns, &popConn{p: p, nc: nc, broker: broker, sh: p.shards[i%len(p.shards)],
+		conns = append(conns, &popConn{p: p, nc: nc, broker: broker, sh: shards[i%len(shards)],
 			group: []byte(r.o.Group), topic: []byte(r.o.Topic)})
 	}
 	if r.o.Duration > 0 {
 		p.stopAt = r.tl.begin(r.o.Warmup) + int64(r.o.Duration)
 	}
-	return r.watched(p.shards, nil, func() error {
+	return r.watched(shards, nil, func() error {
 		return errors.Join(fanout.Map(conns, len(conns), func(c *popConn) error { return c.run(ctx) })...)
 	})
 }
@@ -72,7 +72,6 @@ func (t *target) brokerName(ctx context.Context, q client.Queue) (string, error)
 type popper struct {
 	o       *Options
 	tl      *timeline
-	shards  []*shard
 	stopAt  int64
 	claimed atomic.Int64 // messages that were popped in the measured part
 }

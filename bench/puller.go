@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -43,8 +44,10 @@ type pullQueue struct {
 	waiting bool  // a pull is under way
 	sentAt  int64 // when it was sent
 	retryAt int64 // not before
-	done    bool
 }
+
+// done tells that the queue is read to where the run ends.
+func (q *pullQueue) done() bool { return q.drain && q.next >= q.end }
 
 // puller is one connection of a consumer group, or of several: it has one pull under way for each of its queues, as a
 // push consumer has.
@@ -206,10 +209,7 @@ func (p *puller) send(now int64) (finished bool) {
 	p.out = p.out[:0]
 	finished = true
 	for i, q := range p.queues {
-		if q.drain && q.next >= q.end {
-			q.done = true
-		}
-		if q.done {
+		if q.done() {
 			continue
 		}
 		finished = false
@@ -246,7 +246,7 @@ func (p *puller) arm(nc net.Conn, now int64) {
 	at := p.beatAt
 	for _, q := range p.queues {
 		switch {
-		case q.done:
+		case q.done():
 		case q.waiting:
 			at = min(at, q.sentAt+p.limit())
 		default:
@@ -329,14 +329,8 @@ func nextOffset(cmd *codec.Command) (codec.QueueOffset, bool) {
 	if f == nil || f.Escaped {
 		return 0, false
 	}
-	v := int64(0)
-	for _, c := range f.Value {
-		if c-'0' > 9 {
-			return 0, false
-		}
-		v = v*10 + int64(c-'0')
-	}
-	return codec.QueueOffset(v), len(f.Value) > 0
+	v, err := strconv.ParseUint(string(f.Value), 10, 63)
+	return codec.QueueOffset(v), err == nil
 }
 
 // messages counts what a pull brought. Without stamps to read only the lengths are looked at.

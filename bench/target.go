@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"slices"
 	"time"
 
 	"skylark/client"
@@ -58,6 +57,9 @@ func connect(ctx context.Context, o *Options) (*target, error) {
 		find = t.fromRoute
 	}
 	err := find(ctx)
+	for _, queues := range t.byBroker() {
+		t.brokers = append(t.brokers, queues[0].Addr)
+	}
 	if err == nil && len(t.queues) == 0 {
 		err = fmt.Errorf("bench: topic %s has no queue that can be used: look at its permission and at the brokers", o.Topic)
 	}
@@ -87,11 +89,6 @@ func (t *target) fromRoute(ctx context.Context) error {
 		return fmt.Errorf("bench: route of topic %s: %w", t.o.Topic, err)
 	}
 	t.queues = t.usable(r)
-	for _, q := range t.queues {
-		if !slices.Contains(t.brokers, q.Addr) {
-			t.brokers = append(t.brokers, q.Addr)
-		}
-	}
 	return nil
 }
 
@@ -144,7 +141,6 @@ func (t *target) fromBroker(ctx context.Context) error {
 		QueueDatas:  []*body.QueueData{{Perm: c.Perm, ReadQueueNums: c.ReadQueueNums, WriteQueueNums: c.WriteQueueNums}},
 		BrokerDatas: []*body.BrokerData{{BrokerAddrs: map[int64]string{codec.MasterID: addr}}},
 	})
-	t.brokers = []string{addr}
 	return nil
 }
 
