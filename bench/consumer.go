@@ -13,7 +13,6 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/fanout"
-	"skylark/internal/ops"
 )
 
 // consumer reads the topic with all groups.
@@ -154,10 +153,7 @@ func (t *target) makeGroups(ctx context.Context, addr string, names []string) er
 		for _, name := range batch {
 			list.GroupConfigList = append(list.GroupConfigList, body.NewSubscriptionGroupConfig(name))
 		}
-		req := ops.BodyRequest(codec.ReqUpdateAndCreateSubscriptionGroupList, nil, &list)
-		long, cancel := context.WithTimeout(ctx, max(t.o.Timeout, routeWait))
-		_, err := t.c.Do(long, addr, req)
-		cancel()
+		err := t.createMany(ctx, addr, codec.ReqUpdateAndCreateSubscriptionGroupList, &list)
 		if client.IsResponse(err, codec.RespRequestCodeNotSupported) {
 			return nil
 		}

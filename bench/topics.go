@@ -55,9 +55,11 @@ func (t *target) createTopics(ctx context.Context, addr string) error {
 		for _, name := range batch {
 			list = append(list, newTopic(name, int32(t.o.Queues)))
 		}
-		err := t.createList(ctx, addr, list)
+		err := t.createMany(ctx, addr, codec.ReqUpdateAndCreateTopicList, &body.CreateTopicListRequestBody{TopicConfigList: list})
 		if client.IsResponse(err, codec.RespRequestCodeNotSupported) {
 			err = t.createEach(ctx, addr, list)
+		} else if errors.Is(err, context.DeadlineExceeded) {
+			err = fmt.Errorf("making %d topics: %w", len(list), err)
 		}
 		if err != nil {
 			return err
@@ -66,14 +68,11 @@ func (t *target) createTopics(ctx context.Context, addr string) error {
 	return nil
 }
 
-func (t *target) createList(ctx context.Context, addr string, list []*body.TopicConfig) error {
-	req := ops.BodyRequest(codec.ReqUpdateAndCreateTopicList, nil, &body.CreateTopicListRequestBody{TopicConfigList: list})
+// createMany sends a list of topics or groups, which may take longer than other requests.
+func (t *target) createMany(ctx context.Context, addr string, code int, list any) error {
 	ctx, cancel := context.WithTimeout(ctx, max(t.o.Timeout, routeWait))
 	defer cancel()
-	_, err := t.c.Do(ctx, addr, req)
-	if errors.Is(err, context.DeadlineExceeded) {
-		return fmt.Errorf("making %d topics: %w", len(list), err)
-	}
+	_, err := t.c.Do(ctx, addr, ops.BodyRequest(code, nil, list))
 	return err
 }
 
