@@ -3,7 +3,6 @@ package suite
 import (
 	"cmp"
 	"crypto/tls"
-	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -168,7 +167,7 @@ func (o *Options) chosen() ([]*workload, error) {
 		for _, w := range workloads {
 			ok, err := path.Match(pattern, w.name)
 			if err != nil {
-				return nil, usage("only", "%q: %v", pattern, errors.Unwrap(err))
+				return nil, usage("only", "%q: %v", pattern, err)
 			}
 			hit[w] = hit[w] || ok
 			any = any || ok

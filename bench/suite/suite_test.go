@@ -234,7 +234,7 @@ func TestUsage(t *testing.T) {
 	f("KEY=VALUE", "--start=a="+self+",-c=x")
 	f("there is no workload \"W1\"; the table has idle-5000", ok, "--only=W1")
 	f("-only", ok, "--only=,")
-	f("--only", ok, "--only=[")
+	f("\"[\": syntax error in pattern", ok, "--only=[")
 	for _, bad := range []string{"0", "-1", "NaN", "1001", "0.0001"} {
 		f("--scale", ok, "--scale="+bad)
 	}

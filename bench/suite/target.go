@@ -164,8 +164,7 @@ func (e *evicted) percent() float64 {
 	return 100 * float64(e.bytes-e.resident) / float64(e.bytes)
 }
 
-// evict pushes the pages of the target's commit log out of memory, as far as the system does it. A nil result without
-// error: the broker does not tell where its files are, or they are on another machine.
+// evict pushes the pages of the target's commit log out of memory, as far as the system does it.
 func (t *target) evict() (*evicted, error) {
 	dir := t.logDir
 	if dir == "" && t.started != nil {
