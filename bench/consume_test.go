@@ -131,6 +131,31 @@ func TestConsumeUnknownTopic(t *testing.T) {
 	})
 }
 
+func TestConsumeReportsARefusedSubscription(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := startFake(t, false)
+		f.fill(10)
+		f.unknownCodes = map[int]bool{codec.ReqHeartBeat: true}
+		o := f.options(Consume)
+		o.SQL = "a > 1"
+		_, err := Run(t.Context(), o)
+		require.ErrorContains(t, err, "the broker refuses the subscription: REQUEST_CODE_NOT_SUPPORTED")
+	})
+}
+
+func TestConsumeCreatesItsGroups(t *testing.T) {
+	for _, share := range []int{0, 2} {
+		synctest.Test(t, func(t *testing.T) {
+			f := startFake(t, false)
+			f.fill(10)
+			o := f.options(Consume)
+			o.Groups, o.Share = 4, share
+			mustRun(t, o)
+			f.locked(func() { require.Equal(t, o.Groups, f.created, "share %d", share) })
+		})
+	}
+}
+
 // Lost connections and refused pulls are counted, and the run goes on.
 func TestConsumeFailures(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

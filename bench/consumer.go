@@ -36,11 +36,9 @@ func newConsumer(ctx context.Context, o *Options, t *target, run uint64, tl *tim
 	c := &consumer{o: o, t: t, tl: tl, run: run, e2e: o.Kind == EndToEnd, shards: newShards(o.Conns*o.Groups, false)}
 	starts := offsets{}
 	names := o.groupNames()
-	if len(names) > manyGroups {
-		for _, addr := range t.brokers {
-			if err := t.makeGroups(ctx, addr, names); err != nil {
-				return nil, err
-			}
+	for _, addr := range t.brokers {
+		if err := t.ensureGroups(ctx, addr, names); err != nil {
+			return nil, err
 		}
 	}
 	if o.Share > 0 {
@@ -52,13 +50,6 @@ func newConsumer(ctx context.Context, o *Options, t *target, run uint64, tl *tim
 			check = NewChecker(run)
 			c.checks = append(c.checks, check)
 		}
-		if len(names) <= manyGroups { // else made above
-			for _, addr := range t.brokers {
-				if err := t.ensureGroup(ctx, addr, name); err != nil {
-					return nil, err
-				}
-			}
-		}
 		if err := c.addPullers(ctx, name, check, starts); err != nil {
 			return nil, err
 		}
@@ -66,17 +57,22 @@ func newConsumer(ctx context.Context, o *Options, t *target, run uint64, tl *tim
 	return c, nil
 }
 
-// ensureGroup makes the group if the broker does not know it and does not make groups by itself.
-func (t *target) ensureGroup(ctx context.Context, addr, group string) error {
-	_, err := t.c.GroupConfig(ctx, addr, group)
-	if client.IsResponse(err, codec.RespSubscriptionGroupNotExist) {
-		err = t.c.CreateGroup(ctx, addr, body.NewSubscriptionGroupConfig(group))
+// ensureGroups makes the groups that a broker does not know and does not make by itself.
+func (t *target) ensureGroups(ctx context.Context, addr string, names []string) error {
+	if len(names) > manyGroups {
+		return t.makeGroups(ctx, addr, names)
 	}
-	_, refused := errors.AsType[*client.ResponseError](err)
-	if err == nil || refused { // a 4.x broker: it makes groups, or the pulls say that it does not
-		return nil
+	for _, group := range names {
+		_, err := t.c.GroupConfig(ctx, addr, group)
+		if client.IsResponse(err, codec.RespSubscriptionGroupNotExist) {
+			err = t.c.CreateGroup(ctx, addr, body.NewSubscriptionGroupConfig(group))
+		}
+		// A 4.x broker refuses: it makes groups, or the pulls say that it does not.
+		if _, refused := errors.AsType[*client.ResponseError](err); err != nil && !refused {
+			return fmt.Errorf("bench: group %s at %s: %w", group, addr, err)
+		}
 	}
-	return fmt.Errorf("bench: group %s at %s: %w", group, addr, err)
+	return nil
 }
 
 // addPullers shares the queues of each broker among the group's connections.

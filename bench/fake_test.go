@@ -45,6 +45,7 @@ type fake struct {
 	conns   map[uint64]reactor.Conn
 	sends   []fakeSend
 	pulls   int
+	created int // groups
 }
 
 // verdict is what becomes of a send.
@@ -253,6 +254,7 @@ func (f *fake) serveOffsets(r *rpc.Request) {
 		r.ReplyError(codec.RespSubscriptionGroupNotExist, "none")
 		return
 	case codec.ReqUpdateAndCreateSubscriptionGroup:
+		f.created++
 		r.OK()
 		return
 	default:

@@ -28,7 +28,7 @@ func (r *run) pop(ctx context.Context) error {
 	var conns []*popConn
 	for i := range r.o.Conns {
 		queues := r.t.byBroker()[i%len(r.t.brokers)]
-		if err := r.t.ensureGroup(ctx, queues[0].Addr, r.o.Group); err != nil {
+		if err := r.t.ensureGroups(ctx, queues[0].Addr, []string{r.o.Group}); err != nil {
 			return err
 		}
 		broker, err := r.t.brokerName(ctx, queues[0])

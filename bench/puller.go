@@ -110,6 +110,8 @@ func (p *puller) heartbeatBody(id int) []byte {
 	return ops.BodyRequest(codec.ReqHeartBeat, nil, h).Body
 }
 
+var errSubscriptionRefused = errors.New("bench: the broker refuses the subscription")
+
 // introduce tells the broker of the subscription before the first pull, which carries none.
 func (p *puller) introduce(nc net.Conn) error {
 	if p.c.o.SQL == "" {
@@ -128,7 +130,7 @@ func (p *puller) introduce(nc net.Conn) error {
 			a, err := client.PeekAnswer(f, &r.cmd)
 			answered = answered || err == nil && a.IsResponse() && a.Opaque == heartbeatOpaque
 			if err == nil && answered && a.Code != codec.RespSuccess {
-				err = fmt.Errorf("bench: the broker refuses the subscription: %s", codec.ResponseCodeName(a.Code))
+				err = fmt.Errorf("%w: %s", errSubscriptionRefused, codec.ResponseCodeName(a.Code))
 			}
 			return err
 		}); err != nil {
@@ -163,12 +165,14 @@ func (p *puller) run(ctx context.Context, nc net.Conn) error {
 	}
 }
 
-// serve uses one connection until it is lost or there is nothing more to do. An error is one of the messages.
+// serve uses one connection until it is lost or there is nothing more to do. An error ends the run.
 func (p *puller) serve(ctx context.Context, nc net.Conn) (finished bool, err error) {
 	stop := context.AfterFunc(ctx, func() { _ = nc.Close() })
 	defer stop()
 	defer nc.Close()
-	if err := p.introduce(nc); err != nil {
+	if err := p.introduce(nc); errors.Is(err, errSubscriptionRefused) {
+		return false, err
+	} else if err != nil {
 		return p.lost(ctx), nil
 	}
 	r := reader{nc: nc, buf: make([]byte, 0, pullReadBytes)}
