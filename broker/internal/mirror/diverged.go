@@ -80,7 +80,7 @@ func (o overlap) retriesAccepted(ctx context.Context) (bool, error) {
 	} else if err != nil {
 		return false, err
 	}
-	other, err := o.shows(ctx, 0, o.end, func(rec *codec.Record) bool {
+	other, err := o.svc.walk(ctx, o.queueKey, visible, 0, o.end, func(rec *codec.Record) bool {
 		name, named := rec.Property(codec.PropRetryTopic) // a retry topic of POP serves only one
 		return named && !o.mirrors(string(name))
 	})

@@ -147,14 +147,12 @@ func (r *runner) dropGroups(s *survey) error {
 
 // hasOnlyCopies reports whether this mirror has written every message of a topic.
 func (r *runner) hasOnlyCopies(name string) bool {
-	errOwn := errors.New("mirror: not a copy")
 	return !slices.ContainsFunc(r.svc.o.Store.Queues(name), func(id int32) bool {
-		return r.svc.walk(r.ctx, queueKey{name, id}, visible, 0, math.MaxInt64, func(rec *codec.Record) error {
-			if _, copied := recmark.Of(rec).Source(r.Number); !copied {
-				return errOwn
-			}
-			return nil
-		}) != nil
+		own, err := r.svc.walk(r.ctx, queueKey{name, id}, visible, 0, math.MaxInt64, func(rec *codec.Record) bool {
+			_, copied := recmark.Of(rec).Source(r.Number)
+			return !copied
+		})
+		return own || err != nil
 	})
 }
 

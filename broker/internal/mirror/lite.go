@@ -210,11 +210,11 @@ func (r *runner) placeLite(to groupQueue, m *codec.Record, reset bool) (found bo
 	if found = m == nil; !found {
 		k := queueKey{string(m.Topic), m.QueueID}
 		found = m.QueueOffset < r.svc.firstStored(k)
-		err = r.svc.walk(r.ctx, k, stored, m.QueueOffset, m.QueueOffset+1, func(own *codec.Record) error {
+		_, err = r.svc.walk(r.ctx, k, stored, m.QueueOffset, m.QueueOffset+1, func(own *codec.Record) bool {
 			if found = identify(own) == identify(m); own.PhyOffset >= o.Store.DeletedBefore(to.topic) {
 				at = own.OffsetIn(to.topic) + 1 // else the lite topic has expired since, and counts from 0 again
 			}
-			return nil
+			return false
 		})
 	}
 	own, _ := o.Offsets.Query(to.group, to.topic, 0)

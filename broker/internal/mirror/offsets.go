@@ -330,21 +330,19 @@ func (r *runner) saveOffsets() error {
 }
 
 // passConsumed moves an offset here over the copies that a group has consumed at the source, up to any other message.
-func (r *runner) passConsumed(k queueKey, own, atSource codec.QueueOffset) (_ codec.QueueOffset, err error) {
+func (r *runner) passConsumed(k queueKey, own, atSource codec.QueueOffset) (codec.QueueOffset, error) {
 	end := r.svc.o.Store.MaxOffset(k.topic, k.id)
 	for _, to := range []codec.QueueOffset{min(own+1, end), end} { // mostly the first record decides
-		stopped := false
-		err = r.svc.walk(r.ctx, k, visible, own, to, func(rec *codec.Record) error {
-			at, ok := recmark.Of(rec).Source(r.Number)
-			if stopped = !ok || at+span(rec) > atSource; stopped {
-				return errEnough
+		stopped, err := r.svc.walk(r.ctx, k, visible, own, to, func(rec *codec.Record) bool {
+			if at, ok := recmark.Of(rec).Source(r.Number); !ok || at+span(rec) > atSource {
+				return true
 			}
 			own = rec.QueueOffset + span(rec)
-			return nil
+			return false
 		})
 		if stopped || err != nil {
-			break
+			return min(own, end), err
 		}
 	}
-	return min(own, end), err
+	return min(own, end), nil
 }

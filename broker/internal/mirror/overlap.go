@@ -128,7 +128,7 @@ func (o overlap) passCommon(ctx context.Context, first codec.QueueOffset) (queue
 			}
 			// Where the source hides a record, the one here may be another, which no consumer offset may pass.
 			var other bool
-			other, err = o.shows(ctx, q.Next, rec.QueueOffset, func(*codec.Record) bool { return true })
+			other, err = o.svc.walk(ctx, o.queueKey, visible, q.Next, rec.QueueOffset, func(*codec.Record) bool { return true })
 			if q.Next, alike = rec.QueueOffset+span(rec), alike && !other; alike {
 				q.Cut = q.Next
 			}
@@ -140,16 +140,4 @@ func (o overlap) passCommon(ctx context.Context, first codec.QueueOffset) (queue
 		at = res.NextBeginOffset
 	}
 	return q, nil
-}
-
-// shows reports whether consumers here can get a record in [from, to) that passes a test.
-func (o overlap) shows(ctx context.Context, from, to codec.QueueOffset, test func(*codec.Record) bool,
-) (found bool, err error) {
-	err = o.svc.walk(ctx, o.queueKey, visible, from, to, func(rec *codec.Record) error {
-		if found = test(rec); found {
-			return errEnough
-		}
-		return nil
-	})
-	return found, err
 }

@@ -63,13 +63,13 @@ func (r *runner) findPurgedRetry(k queueKey) (name string) {
 	}
 	scan := &r.purgeScan
 	// After an error the next round goes on from the same place.
-	_ = r.svc.walk(r.ctx, k, visible, scan.clean[k], math.MaxInt64, func(rec *codec.Record) error {
+	_, _ = r.svc.walk(r.ctx, k, visible, scan.clean[k], math.MaxInt64, func(rec *codec.Record) bool {
 		if topic, millis := originOf(rec); millis < scan.purges[topic] {
 			name = topic
-			return errEnough
+			return true
 		}
 		scan.clean[k] = rec.QueueOffset + 1
-		return nil
+		return false
 	})
 	return name
 }

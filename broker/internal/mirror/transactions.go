@@ -110,12 +110,7 @@ func (r *runner) committedHere(k queueKey, rec *codec.Record) (found bool) {
 		return err == nil && put.Status == store.PutOK
 	}
 	from := o.Store.OffsetByTime(k.topic, k.id, half.storeTime-clockSlack.Milliseconds(), store.BoundaryLower)
-	_ = r.svc.walk(r.ctx, k, stored, from, math.MaxInt64, func(own *codec.Record) error {
-		if found = identify(own) == id; found {
-			return errEnough
-		}
-		return nil
-	})
+	found, _ = r.svc.walk(r.ctx, k, stored, from, math.MaxInt64, func(own *codec.Record) bool { return identify(own) == id })
 	return found
 }
 

@@ -20,13 +20,13 @@ const (
 	stored               // also those that a purge or a retention hides
 )
 
-// errEnough ends a walk early.
+// errEnough ends client.EachRecord early.
 var errEnough = errors.New("mirror: enough records")
 
-// walk calls f with the records of a local queue in [from, to). They are valid only during the call. A record that
-// awaits its repair is an error, because callers take the end of a walk for the end of the range.
+// walk calls f with the records of a local queue in [from, to), until it returns true. They are valid only during the call.
+// A record that awaits its repair is an error, because callers take the end of a walk for the end of the range.
 func (svc *Service) walk(ctx context.Context, k queueKey, which scope, from, to codec.QueueOffset,
-	f func(*codec.Record) error) (err error) {
+	f func(*codec.Record) bool) (found bool, err error) {
 	var res store.GetResult
 	var buf []byte
 	for from = max(from, 0); from < to && err == nil; from = res.NextOffset {
@@ -46,13 +46,16 @@ func (svc *Service) walk(ctx context.Context, k queueKey, which scope, from, to 
 			if rec.QueueOffset >= to {
 				return errEnough
 			}
-			return f(rec)
+			if found = f(rec); found {
+				return errEnough
+			}
+			return nil
 		})
 	}
 	if errors.Is(err, errEnough) {
-		return nil
+		return found, nil
 	}
-	return err
+	return false, err
 }
 
 // walkBack calls f with the stored records in [from, to): in growing pieces from the end, and forwards within each. It ends
@@ -62,9 +65,9 @@ func (svc *Service) walkBack(ctx context.Context, k queueKey, from, to codec.Que
 	from = max(from, svc.firstStored(k))
 	for step, done := codec.QueueOffset(1), false; to > from && !done && err == nil; step = min(4*step, 4096) {
 		begin := max(to-step, from)
-		err = svc.walk(ctx, k, stored, begin, to, func(rec *codec.Record) error {
+		_, err = svc.walk(ctx, k, stored, begin, to, func(rec *codec.Record) bool {
 			begin, done = min(begin, rec.QueueOffset), f(rec) || done // a batch may begin before the piece
-			return nil
+			return false
 		})
 		to = begin
 	}
@@ -80,9 +83,9 @@ func (svc *Service) firstStored(k queueKey) codec.QueueOffset {
 
 // identityAt is that of the stored message at an offset here, or 0 if there is none.
 func (svc *Service) identityAt(ctx context.Context, k queueKey, at codec.QueueOffset) (id identity, err error) {
-	err = svc.walk(ctx, k, stored, at, at+1, func(rec *codec.Record) error {
+	_, err = svc.walk(ctx, k, stored, at, at+1, func(rec *codec.Record) bool {
 		id = identify(rec)
-		return nil
+		return false
 	})
 	return id, err
 }
