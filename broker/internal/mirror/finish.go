@@ -68,12 +68,7 @@ func (r *runner) saveProgress() error {
 
 // promoted reports whether all topics take sends.
 func (r *record) promoted() bool {
-	for _, t := range r.topics {
-		if t.exact() || t.opens() {
-			return false
-		}
-	}
-	return r.Closed || r.hasOrdinary()
+	return !r.has(topicState.readOnly) && (r.Closed || r.has(topicState.ordinary))
 }
 
 // withoutSource is a round of a mirror whose source was retired and switched off.

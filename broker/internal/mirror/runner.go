@@ -133,12 +133,7 @@ func (r *runner) record() *record { return r.svc.record(r.name) }
 // producersWait reports whether sends are refused until a round ends, or soon will be.
 func (r *runner) producersWait() bool {
 	rec := r.record()
-	for _, t := range rec.topics {
-		if t.State == insight.Promoting {
-			return true
-		}
-	}
-	return rec.referral.Moving()
+	return rec.referral.Moving() || rec.has(func(t topicState) bool { return t.State == insight.Promoting })
 }
 
 // hurry begins the next round at once.

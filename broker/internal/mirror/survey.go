@@ -252,10 +252,5 @@ func (s *source) readProgress(ctx context.Context, into *survey) error {
 
 // passed reports whether the selected queues are copied up to their ends.
 func (s *survey) passed(selected func(*link) bool) bool {
-	for _, e := range s.ends {
-		if selected(e.link) && !e.reached(e.end) {
-			return false
-		}
-	}
-	return true
+	return !slices.ContainsFunc(s.ends, func(e linkEnd) bool { return selected(e.link) && !e.reached(e.end) })
 }

@@ -7,7 +7,6 @@ import (
 	"io/fs"
 	"maps"
 	"path"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -117,6 +116,8 @@ func (t topicState) opens() bool { return t.State == insight.Opening || t.State 
 
 func (t topicState) copies() bool { return t.State != insight.Releasing && t.State != insight.Detached }
 
+func (t topicState) readOnly() bool { return t.exact() || t.opens() }
+
 // ordinary is false for the topics that are not promoted by themselves.
 func (t topicState) ordinary() bool { return t.State != insight.Following && t.State != insight.Held }
 
@@ -131,26 +132,24 @@ type record struct {
 
 // ended reports whether nothing more is wanted from the source.
 func (r *record) ended() bool {
-	for _, t := range r.topics {
-		if t.ordinary() && t.copies() {
-			return false
-		}
-	}
-	return r.Forced || r.Closed && r.hasOrdinary()
+	wanted := r.has(func(t topicState) bool { return t.ordinary() && t.copies() })
+	return !wanted && (r.Forced || r.Closed && r.has(topicState.ordinary))
 }
 
 // leaving reports whether a promotion has begun.
 func (r *record) leaving() bool {
+	return r.Closed || r.referral.Moving() ||
+		r.has(func(t topicState) bool { return t.ordinary() && t.State != insight.Mirrored })
+}
+
+// has reports whether any topic passes a test.
+func (r *record) has(test func(topicState) bool) bool {
 	for _, t := range r.topics {
-		if t.ordinary() && t.State != insight.Mirrored {
+		if test(t) {
 			return true
 		}
 	}
-	return r.Closed || r.referral.Moving()
-}
-
-func (r *record) hasOrdinary() bool {
-	return slices.ContainsFunc(slices.Collect(maps.Values(r.topics)), topicState.ordinary)
+	return false
 }
 
 // view is the decoded table. It is never modified once it is published.
@@ -196,7 +195,7 @@ func (v *view) with(changes tablelog.Entries) (*view, error) {
 			next.routed = name
 		}
 		for topic, t := range r.topics {
-			if t.exact() || t.opens() {
+			if t.readOnly() {
 				next.readOnly[topic] = name
 			}
 		}
