@@ -130,12 +130,11 @@ func (r *runner) applyLiteOffsets(s *survey, stuck func(groupQueue) bool) error 
 		}
 	}
 	r.liteOffsets = seen
-	last := make([]*codec.Record, len(moved))
-	if err := each(r.ctx, moved, func(i int, key string) (err error) {
+	last, err := collect(r.ctx, moved, func(key string) (*codec.Record, error) {
 		queue, _ := splitLiteKey(key)
-		last[i], err = r.liteMessage(queue, s.safe[key][0]-1)
-		return err
-	}); err != nil {
+		return r.liteMessage(queue, s.safe[key][0]-1)
+	})
+	if err != nil {
 		return err
 	}
 	for i, key := range moved {
@@ -167,11 +166,7 @@ func (r *runner) dropLiteOffsets(s *survey) error {
 			lost = append(lost, k)
 		}
 	}
-	stays := make([]bool, len(lost))
-	err := each(r.ctx, lost, func(i int, k groupQueue) (err error) {
-		stays[i], err = r.finishedExpired(k)
-		return err
-	})
+	stays, err := collect(r.ctx, lost, r.finishedExpired)
 	for i := 0; i < len(lost) && err == nil; i++ {
 		if !stays[i] {
 			err = r.setOffset(lost[i], -1)

@@ -188,11 +188,8 @@ func (p *popTracker) readPops(ctx context.Context, s *survey) error {
 	if err != nil {
 		return err
 	}
-	ends := make([]codec.QueueOffset, len(queues))
-	if err := each(ctx, queues, func(i int, k queueKey) (err error) {
-		ends[i], err = p.src.end(ctx, k)
-		return err
-	}); err != nil {
+	ends, err := collect(ctx, queues, func(k queueKey) (codec.QueueOffset, error) { return p.src.end(ctx, k) })
+	if err != nil {
 		return err
 	}
 	err = p.scanPops(ctx, timers, end, deadline, &s.progress)

@@ -307,6 +307,15 @@ func each[T any](ctx context.Context, items []T, f func(i int, item T) error) er
 	return eachAtOnce(ctx, parallelCalls, items, f)
 }
 
+// collect is each with results, which are in the order of the items.
+func collect[T, R any](ctx context.Context, items []T, f func(T) (R, error)) ([]R, error) {
+	results := make([]R, len(items))
+	return results, each(ctx, items, func(i int, item T) (err error) {
+		results[i], err = f(item)
+		return err
+	})
+}
+
 func eachAtOnce[T any](ctx context.Context, n int, items []T, f func(i int, item T) error) error {
 	g, going := errgroup.WithContext(ctx)
 	var taken atomic.Int64

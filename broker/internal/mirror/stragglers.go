@@ -116,12 +116,11 @@ func (s *source) consumers(ctx context.Context) ([]sourceClient, error) {
 	groups := slices.DeleteFunc(slices.Sorted(maps.Keys(all.SubscriptionGroupTable)), func(g string) bool {
 		return !isUserGroup(g)
 	})
-	lists := make([][]sourceClient, len(groups))
-	err = each(ctx, groups, func(i int, group string) error {
+	lists, err := collect(ctx, groups, func(group string) (list []sourceClient, _ error) {
 		var online body.ConsumerConnection
 		data, err := s.do(ctx, codec.ReqGetConsumerConnectionList, &codec.ConsumerGroupRequestHeader{ConsumerGroup: group})
 		if client.IsResponse(err, codec.RespConsumerNotOnline) {
-			return nil
+			return nil, nil
 		} else if err == nil {
 			err = body.Decode(data, &online)
 		}
@@ -130,10 +129,10 @@ func (s *source) consumers(ctx context.Context) ([]sourceClient, error) {
 		})
 		for _, c := range online.ConnectionSet {
 			if c != nil {
-				lists[i] = append(lists[i], newSourceClient("consumer", group, c.ClientID, c.ClientAddr, topics...))
+				list = append(list, newSourceClient("consumer", group, c.ClientID, c.ClientAddr, topics...))
 			}
 		}
-		return err
+		return list, err
 	})
 	return slices.Concat(lists...), err
 }

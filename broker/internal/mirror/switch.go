@@ -198,11 +198,8 @@ func (r *runner) drain(s *survey) (bool, error) {
 			return false, err
 		}
 		queues := r.orderedQueues(s)
-		ends := make([]codec.QueueOffset, len(queues))
-		if err := each(r.ctx, queues, func(i int, k groupQueue) (err error) {
-			ends[i], err = r.src.end(r.ctx, k.queueKey)
-			return err
-		}); err != nil {
+		ends, err := collect(r.ctx, queues, func(k groupQueue) (codec.QueueOffset, error) { return r.src.end(r.ctx, k.queueKey) })
+		if err != nil {
 			return false, err
 		}
 		st.orderedStopped, st.orderedEnds = now(), map[groupQueue]codec.QueueOffset{}

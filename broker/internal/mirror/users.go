@@ -118,11 +118,8 @@ func (r *runner) findChangedUsers(known map[string]bool) (map[string]any, error)
 		return nil, err
 	}
 	users = slices.DeleteFunc(users, func(u insight.User) bool { shared, ok := known[u.Username]; return ok && !shared })
-	differences := make([]string, len(users))
-	if err := each(r.ctx, users, func(i int, u insight.User) (err error) {
-		differences[i], err = r.compareUser(&u)
-		return err
-	}); err != nil {
+	differences, err := collect(r.ctx, users, func(u insight.User) (string, error) { return r.compareUser(&u) })
+	if err != nil {
 		return nil, err
 	}
 	changed, added := map[string]any{}, map[string]bool{}
