@@ -48,13 +48,12 @@ func (svc *Service) Change(c *insight.MirrorChange) (*insight.MirrorReport, erro
 	case insight.FenceSource:
 		return &insight.MirrorReport{}, svc.fenceAll(c)
 	}
-	if svc.record(c.Name) == nil && c.Action == insight.DeleteMirror {
+	switch rec := svc.record(c.Name); {
+	case rec == nil && c.Action == insight.DeleteMirror:
 		return &insight.MirrorReport{}, nil
-	} else if svc.record(c.Name) == nil {
+	case rec == nil:
 		return nil, invalidf("mirror %s does not exist%s", c.Name,
 			nearest.HintText(c.Name, slices.Collect(maps.Keys(svc.table.view.Load().mirrors))))
-	}
-	switch rec := svc.record(c.Name); {
 	case rec.referral.Moving() && c.Action == insight.DeleteMirror:
 		return nil, invalidf("the routes of mirror %s are being switched; pause it to take that back", c.Name)
 	case rec.referral.Active() && len(rec.selected(c.Topics)) < len(rec.selected(nil)):

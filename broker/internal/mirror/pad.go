@@ -15,9 +15,6 @@ const padBytes = 256 << 10
 // One blank record to the end of the file would do too, but local sends would wait until the replicas have all of it.
 func (r *runner) leaveFirstFile() error {
 	st := r.svc.o.Store
-	if !r.inFirstFile() {
-		return nil
-	}
 	r.log.Info("a queue begins above 0; filling the first log file, in which Java would skip its messages")
 	padding := make([]byte, min(padBytes, st.LogFileBytes()/4, int64(r.svc.o.Config.Store().MaxMessageSize)/2))
 	for r.inFirstFile() && r.ctx.Err() == nil {

@@ -239,11 +239,11 @@ func (s *source) readProgress(ctx context.Context, into *survey) error {
 		return nil
 	}
 	data, err := s.do(ctx, codec.ReqGetTimerCheckPoint, nil)
-	if err != nil {
-		if s.traits.hasTimer = !isRefusal(err); s.traits.hasTimer {
-			return err
-		}
+	if isRefusal(err) {
+		s.traits.hasTimer = false
 		return nil
+	} else if err != nil {
+		return err
 	}
 	c, err := timer.DecodeCheckpoint(data)
 	p.TimerMillis, p.TimerOffset = c.LastReadTimeMs, codec.QueueOffset(c.LastTimerQueueOffset)
