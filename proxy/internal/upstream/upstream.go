@@ -111,11 +111,10 @@ func (c *Cluster) start() {
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.brokers.Store(&directory{})
 	c.detours.Store(&detours{})
-	c.dialers = newCache(cacheLimits{p.TopicRouteServiceCacheRefreshSeconds, p.TopicRouteServiceCacheExpiredSeconds,
-		p.TopicRouteServiceCacheMaxNum}, c.loadDialer)
 	c.directories = newCache(cacheLimits{}, c.loadDirectory)
-	c.routes = newCache(cacheLimits{p.TopicRouteServiceCacheRefreshSeconds, p.TopicRouteServiceCacheExpiredSeconds,
-		p.TopicRouteServiceCacheMaxNum}, c.loadRoute)
+	routeLimits := cacheLimits{p.TopicRouteServiceCacheRefreshSeconds, p.TopicRouteServiceCacheExpiredSeconds,
+		p.TopicRouteServiceCacheMaxNum}
+	c.routes, c.dialers = newCache(routeLimits, c.loadRoute), newCache(routeLimits, c.loadDialer)
 	c.shared = newCache(cacheLimits{0, p.TopicRouteServiceCacheExpiredSeconds, p.TopicRouteServiceCacheMaxNum}, c.loadShared)
 	c.types = newCache(cacheLimits{p.TopicConfigCacheRefreshSeconds, p.TopicConfigCacheExpiredSeconds,
 		p.TopicConfigCacheMaxNum}, c.loadType)
