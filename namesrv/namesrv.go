@@ -219,14 +219,10 @@ func (ns *NameServer) expire(now time.Time) (next time.Time) {
 	return next
 }
 
-// configFile is where changed settings are saved.
-func (ns *NameServer) configFile() string {
-	return cmp.Or(ns.o.ConfigFile, ns.settings().ConfigStorePath)
-}
-
 // changeable are the settings as commands change them.
 func (ns *NameServer) changeable() *update.Settings {
-	return &update.Settings{Set: ns.o.Config, FS: ns.o.FS, Log: ns.o.Log, File: ns.configFile,
+	return &update.Settings{Set: ns.o.Config, FS: ns.o.FS, Log: ns.o.Log,
+		File:      func() string { return cmp.Or(ns.o.ConfigFile, ns.settings().ConfigStorePath) },
 		BlackList: func() string { return ns.settings().ConfigBlackList }}
 }
 

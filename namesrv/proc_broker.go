@@ -144,16 +144,14 @@ func identity(cluster, name, addr string, id int64) BrokerIdentity {
 
 // checkName has answered when it is false.
 func checkName(r *rpc.Request, field, value string, minBytes int) bool {
-	why := ""
 	switch {
 	case len(value) < minBytes:
-		why = fmt.Sprintf("the header field %q is empty", field)
+		r.ReplyError(codec.RespInvalidParameter, fmt.Sprintf("the header field %q is empty", field))
 	case len(value) > maxNameBytes:
-		why = fmt.Sprintf("the header field %q is longer than %d bytes", field, maxNameBytes)
+		r.ReplyError(codec.RespInvalidParameter, fmt.Sprintf("the header field %q is longer than %d bytes", field, maxNameBytes))
 	default:
 		return true
 	}
-	r.ReplyError(codec.RespInvalidParameter, why)
 	return false
 }
 

@@ -107,10 +107,8 @@ func (c *routeCache) clear() {
 	for i := range c.shards {
 		s := &c.shards[i]
 		s.mu.Lock()
-		if len(s.byKey) > 0 {
-			clear(s.byKey)
-			s.bytes = 0
-		}
+		clear(s.byKey)
+		s.bytes = 0
 		s.mu.Unlock()
 	}
 }
