@@ -361,7 +361,7 @@ func (b *Broker) buildRemoting(h inside.Hooks) {
 		Stalled: func() bool { return h.PageCacheBusy() || b.store.TransientStorePoolDeficient() }})
 	b.remoting = remoting.New(remoting.Options{
 		Config: b.o.Config, Log: b.log, Self: b.self, InFlight: b.inFlight, Durable: b.durable, Topics: b.topics,
-		Groups: b.groups, Cold: b.cold, Clients: b.clients, Delivery: b.delivery, Produce: b.produce,
+		Groups: b.groups, Offsets: b.offsets, Cold: b.cold, Clients: b.clients, Delivery: b.delivery, Produce: b.produce,
 		Consume: b.consume, Receive: b.receive, Manage: b.manage, Cluster: b.cluster, Server: b.server,
 		Settings: b.remoteSettings(), Statics: b.statics, StaticQueues: b.staticQueues, Mirrors: b.mirrors, Passes: b.passes,
 		Interceptors: h.Interceptors, Access: b.access, Admit: b.admit, PageCacheBusy: h.PageCacheBusy, Retire: b.retire,

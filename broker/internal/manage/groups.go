@@ -66,9 +66,6 @@ func (svc *Service) DeleteGroups(names []string, withOffsets bool) error {
 
 func isBlank(name string) bool { return strings.TrimSpace(name) == "" }
 
-// Groups returns all groups.
-func (svc *Service) Groups() body.SubscriptionGroupWrapper { return svc.o.Groups.Wrapper() }
-
 // Group returns a group. As in Java, it creates a missing one if the settings allow that.
 func (svc *Service) Group(name string) (*body.SubscriptionGroupConfig, error) {
 	if svc.o.Groups.Get(name) == nil {

@@ -213,11 +213,3 @@ func (svc *Service) movePops(topicName, group string, offsets map[int32]codec.Qu
 		svc.o.Pop.Moved(topicName, group, id, at)
 	}
 }
-
-// ConsumerOffsets returns the offsets of all groups.
-func (svc *Service) ConsumerOffsets() body.ConsumerOffsetSerializeWrapper {
-	return svc.o.Offsets.Wrapper()
-}
-
-// ConsumerOffsetsMark returns a value that changes whenever ConsumerOffsets does.
-func (svc *Service) ConsumerOffsetsMark() string { return svc.o.Offsets.Mark() }

@@ -107,11 +107,6 @@ func (svc *Service) UpdateStaticTopic(c body.TopicConfig, d *body.TopicQueueMapp
 	return nil
 }
 
-// OwedGroups is static.Service.OwedGroups.
-func (svc *Service) OwedGroups(topicName string) []string {
-	return svc.o.StaticQueues.OwedGroups(topicName)
-}
-
 // storeStaticTopic stores the mapping first, because the topic's registration carries it.
 func (svc *Service) storeStaticTopic(c *body.TopicConfig, d *body.TopicQueueMappingDetail, force bool) error {
 	old, version := svc.o.Statics.Get(d.Topic), svc.o.Topics.DataVersion()
@@ -218,6 +213,3 @@ func (svc *Service) GroupsOf(topicName string) []string {
 	groups := append(svc.o.Consumers.GroupsOf(topicName), svc.o.Offsets.GroupsOf(topicName)...)
 	return slices.Compact(slices.Sorted(slices.Values(groups)))
 }
-
-// SystemTopics returns the names of the broker's own topics.
-func (svc *Service) SystemTopics() []string { return svc.o.Topics.SystemNames() }

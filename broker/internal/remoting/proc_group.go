@@ -1,6 +1,7 @@
 package remoting
 
 import (
+	"skylark/broker/group"
 	"skylark/broker/internal/manage"
 	"skylark/codec"
 	"skylark/codec/body"
@@ -14,6 +15,7 @@ import (
 // DELETE_SUBSCRIPTION_GROUP_LIST (5003). In Java: AdminBrokerProcessor.
 type groupProcessor struct {
 	manage *manage.Service
+	table  *group.Manager
 }
 
 func (p *groupProcessor) update(_ *rpc.Request, c *body.SubscriptionGroupConfig) response {
@@ -37,7 +39,7 @@ func (p *groupProcessor) get(_ *rpc.Request, h *codec.GroupRequestHeader) respon
 }
 
 func (p *groupProcessor) all(r *rpc.Request) response {
-	return tableOrChanges(r, p.manage.Groups, p.manage.GroupChanges)
+	return tableOrChanges(r, p.table.Wrapper, p.table.Changes)
 }
 
 func (p *groupProcessor) access(_ *rpc.Request, h *codec.UpdateGroupForbiddenRequestHeader) response {

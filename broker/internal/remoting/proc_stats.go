@@ -3,6 +3,7 @@ package remoting
 import (
 	"skylark/broker/internal/local"
 	"skylark/broker/internal/manage"
+	"skylark/broker/offset"
 	"skylark/broker/slave"
 	"skylark/codec"
 	"skylark/codec/body"
@@ -15,9 +16,10 @@ import (
 // GET_BROKER_CONSUME_STATS (317), VIEW_BROKER_STATS_DATA (315), GET_BROKER_RUNTIME_INFO (28),
 // GET_ALL_CONSUMER_OFFSET (43). In Java: AdminBrokerProcessor.
 type statsProcessor struct {
-	manage *manage.Service
-	self   *local.State
-	guard  guard
+	manage  *manage.Service
+	offsets *offset.Manager
+	self    *local.State
+	guard   guard
 }
 
 type consumeStatsArgs struct {
@@ -63,11 +65,11 @@ func (p *statsProcessor) runtimeInfo(r *rpc.Request) response {
 func (p *statsProcessor) allOffsets(r *rpc.Request) response {
 	has := r.Cmd.Get(slave.FieldMark)
 	if has == "" || r.Cmd.Lookup(tablesync.FieldAfter) != nil {
-		return tableOrChanges(r, p.manage.ConsumerOffsets, p.manage.OffsetChanges)
+		return tableOrChanges(r, p.offsets.Wrapper, p.offsets.Changes)
 	}
-	mark := p.manage.ConsumerOffsetsMark() // before the table is read
+	mark := p.offsets.Mark() // before the table is read
 	if has == mark {
 		return response{}.with(slave.FieldMark, mark)
 	}
-	return jsonBody(p.manage.ConsumerOffsets()).with(slave.FieldMark, mark)
+	return jsonBody(p.offsets.Wrapper()).with(slave.FieldMark, mark)
 }

@@ -9,8 +9,10 @@ import (
 	"skylark/broker/internal/manage"
 	"skylark/broker/internal/mirror"
 	"skylark/broker/internal/refusal"
+	"skylark/broker/internal/static"
 	"skylark/broker/slave"
 	"skylark/broker/statictopic"
+	"skylark/broker/topic"
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/codec/fastjson"
@@ -28,6 +30,8 @@ import (
 // In Java: AdminBrokerProcessor.
 type topicProcessor struct {
 	manage  *manage.Service
+	table   *topic.Manager
+	queues  *static.Service
 	node    *cluster.Node
 	statics *statictopic.Manager
 	mirrors *mirror.Service
@@ -112,7 +116,7 @@ func (p *topicProcessor) stats(_ *rpc.Request, h *codec.TopicRequestHeader) resp
 func (p *topicProcessor) groups(r *rpc.Request, h *codec.TopicRequestHeader) response {
 	if r.Cmd.Lookup(insight.Owed) != nil {
 		caller := p.guard.caller(r)
-		return jsonBody(&insight.OwedGroups{Owed: slices.DeleteFunc(p.manage.OwedGroups(h.Topic),
+		return jsonBody(&insight.OwedGroups{Owed: slices.DeleteFunc(p.queues.OwedGroups(h.Topic),
 			func(g string) bool { return caller.Group(g, reqtable.Get) != nil })})
 	}
 	groups := p.manage.GroupsOf(h.Topic)
@@ -155,7 +159,7 @@ func (p *topicProcessor) readers(r *rpc.Request, h *insight.ReadersHeader) respo
 }
 
 func (p *topicProcessor) system(*rpc.Request) response {
-	return jsonBody(&body.TopicList{TopicList: p.manage.SystemTopics()})
+	return jsonBody(&body.TopicList{TopicList: p.table.SystemNames()})
 }
 
 // allTopicsArgs names the replica group of a Skylark slave, which also gets the deletions and is told of later changes.
@@ -181,9 +185,9 @@ func (p *topicProcessor) all(r *rpc.Request, a *allTopicsArgs) response {
 	if a.replicaOf == p.node.GroupName() {
 		p.node.AddFollower(r.Conn()) // before the table is read, so that it misses no change
 	} else if !a.deletions {
-		return tableOrChanges(r, p.manage.Topics, p.manage.TopicChanges)
+		return tableOrChanges(r, p.manage.Topics, p.table.Changes)
 	}
-	resp := tableOrChanges(r, p.manage.Topics, p.manage.TopicChanges)
+	resp := tableOrChanges(r, p.manage.Topics, p.table.Changes)
 	deletions, err := json.Marshal(p.manage.Deletions())
 	if err != nil {
 		return result(err)

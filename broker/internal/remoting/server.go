@@ -22,6 +22,7 @@ import (
 	"skylark/broker/internal/retire"
 	"skylark/broker/internal/static"
 	"skylark/broker/internal/tasks"
+	"skylark/broker/offset"
 	"skylark/broker/statictopic"
 	"skylark/broker/topic"
 	"skylark/codec"
@@ -44,6 +45,7 @@ type Options struct {
 	StaticQueues *static.Service
 	Topics       *topic.Manager
 	Groups       *group.Manager
+	Offsets      *offset.Manager
 	Cold         *coldctr.Control
 	Clients      *clients.Service
 	Delivery     *delivery.Service

@@ -108,7 +108,7 @@ func addClientRows(t *reqtable.Table, p *pools, o *Options) {
 }
 
 func addMetadataRows(t *reqtable.Table, p *pools, o *Options) {
-	topics := &topicProcessor{o.Manage, o.Cluster, o.Statics, o.Mirrors, o.Consume, guard{o}}
+	topics := &topicProcessor{o.Manage, o.Topics, o.StaticQueues, o.Cluster, o.Statics, o.Mirrors, o.Consume, guard{o}}
 	t.Add(codec.ReqUpdateAndCreateTopic, p.admin, reqtable.Topic, reqtable.Create, withHeader(administers(o, topics.update)))
 	t.Add(codec.ReqUpdateAndCreateTopicList, p.admin, reqtable.Topic, reqtable.Create,
 		withBody(administers(o, topics.updateList)))
@@ -128,7 +128,7 @@ func addMetadataRows(t *reqtable.Table, p *pools, o *Options) {
 	// Not in the admin pool, whose workers wait for slaves to make this request.
 	t.Add(codec.ReqGetAllTopicConfig, p.clientManage, reqtable.Topic, reqtable.List, handle(parseAllTopics, topics.all))
 
-	groups := &groupProcessor{o.Manage}
+	groups := &groupProcessor{o.Manage, o.Groups}
 	t.Add(codec.ReqUpdateAndCreateSubscriptionGroup, p.admin, reqtable.Group, reqtable.Create,
 		withBody(administers(o, groups.update)))
 	t.Add(codec.ReqUpdateAndCreateSubscriptionGroupList, p.admin, reqtable.Group, reqtable.Create,
@@ -180,7 +180,7 @@ func addQueryRows(t *reqtable.Table, p *pools, o *Options) {
 	addShared(t, codec.ReqGetEarliestMsgStoreTime, p.admin, withHeader(query.earliestTime))
 	t.Add(codec.ReqQueryConsumeQueue, p.admin, topicAndGroup, reqtable.Get, withHeader(query.consumeQueue))
 
-	stats := &statsProcessor{o.Manage, o.Self, guard{o}}
+	stats := &statsProcessor{o.Manage, o.Offsets, o.Self, guard{o}}
 	t.Add(codec.ReqGetConsumeStats, p.admin, topicAndGroup, reqtable.Get, handle(parseConsumeStats, stats.progress))
 	t.Add(codec.ReqQueryConsumeTimeSpan, p.admin, topicAndGroup, reqtable.Get, withHeader(stats.timeSpan))
 	t.Add(codec.ReqQueryCorrectionOffset, p.admin, topicAndGroup, reqtable.Get, withHeader(stats.correction))
