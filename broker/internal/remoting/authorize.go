@@ -14,13 +14,13 @@ import (
 
 func (g guard) authorizeCluster(c *access.Caller, row *reqtable.Row) error {
 	name := g.o.Config.Broker().BrokerClusterName
-	if row.Code == codec.ReqReadCommitLog && !c.Unrestricted() {
+	switch {
+	case c.Unrestricted():
+	case row.Code == codec.ReqReadCommitLog:
 		return c.Deny("Cluster:"+name, "only super users may read the raw log")
-	}
-	if (row.Code == codec.ReqListArchive || row.Code == codec.ReqReadArchive) && !c.Unrestricted() {
+	case row.Code == codec.ReqListArchive, row.Code == codec.ReqReadArchive:
 		return c.Deny("Cluster:"+name, "only super users may read the archive")
-	}
-	if row.Code == codec.ReqChangeMirror && !c.Unrestricted() { // it writes to any topic and group
+	case row.Code == codec.ReqChangeMirror: // it writes to any topic and group
 		return c.Deny("Cluster:"+name, "only super users may change mirrors")
 	}
 	return c.Cluster(name, row.Action)

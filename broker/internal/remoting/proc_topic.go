@@ -189,10 +189,7 @@ func (p *topicProcessor) all(r *rpc.Request, a *allTopicsArgs) response {
 	}
 	resp := tableOrChanges(r, p.manage.Topics, p.table.Changes)
 	deletions, err := json.Marshal(p.manage.Deletions())
-	if err != nil {
-		return result(err)
-	}
-	return resp.with(slave.FieldDeletions, string(deletions)).with(slave.FieldMappings, p.statics.Version())
+	return resp.with(slave.FieldDeletions, string(deletions)).with(slave.FieldMappings, p.statics.Version()).unless(err)
 }
 
 // tableOrChanges answers with a page of changes if the request asks for one, and else with the whole table.

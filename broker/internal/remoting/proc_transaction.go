@@ -65,8 +65,5 @@ func (p *transactionProcessor) end(r *rpc.Request, args any) bool {
 
 func (p *transactionProcessor) resume(r *rpc.Request, h *codec.ResumeCheckHalfMessageRequestHeader) response {
 	end, err := p.delivery.ResumeTransaction(h.MsgID)
-	if err != nil {
-		return result(err)
-	}
-	return whenConfirmed(r, p.durable, end, response{})
+	return whenConfirmed(r, p.durable, end, result(err))
 }
