@@ -59,7 +59,7 @@ type ParentInfo struct {
 
 // ParentInfo describes a parent topic.
 func (svc *Service) ParentInfo(name string) (*ParentInfo, error) {
-	_, err := svc.parent(name)
+	err := svc.checkParent(name)
 	all := svc.BrokerInfo()
 	return &ParentInfo{name, all.ExpiryMinutes[name], all.Groups[name], all.Queues, len(Queues(svc.o.Store, name))}, err
 }
@@ -81,7 +81,7 @@ type TopicInfo struct {
 
 // TopicInfo describes a lite topic.
 func (svc *Service) TopicInfo(h *codec.LiteInfoRequestHeader) (*TopicInfo, error) {
-	_, err := svc.parent(h.ParentTopic)
+	err := svc.checkParent(h.ParentTopic)
 	queue, s := codec.LiteQueue(h.ParentTopic, h.LiteTopic), svc.o.Store
 	end := s.MaxOffset(queue, 0)
 	info := &TopicInfo{Parent: h.ParentTopic, LiteTopic: h.LiteTopic, Here: end > 0, Offsets: body.TopicOffset{MaxOffset: end,

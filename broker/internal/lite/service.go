@@ -119,15 +119,14 @@ func (svc *Service) Admit(parent, liteTopic string) (string, error) {
 	return name, svc.checkEnabled()
 }
 
-func (svc *Service) parent(name string) (*topic.Topic, error) {
+func (svc *Service) checkParent(name string) error {
 	switch t := svc.o.Topics.Get(name); {
 	case t == nil:
-		return nil, refusal.Newf(codec.RespTopicNotExist, "Topic [%s] not exist.", name)
+		return refusal.Newf(codec.RespTopicNotExist, "Topic [%s] not exist.", name)
 	case !t.IsLite():
-		return nil, refusal.Newf(codec.RespInvalidParameter, "the message.type of topic %s is not LITE", name)
-	default:
-		return t, nil
+		return refusal.Newf(codec.RespInvalidParameter, "the message.type of topic %s is not LITE", name)
 	}
+	return nil
 }
 
 // boundGroup returns a group that is bound to a parent topic, or with "" to any.
@@ -141,8 +140,7 @@ func (svc *Service) boundGroup(name, parent string) (*group.Group, error) {
 		return nil, refusal.Newf(codec.RespInvalidParameter, "the attribute %s of group %s is %q; it must name the topic %s",
 			group.LiteBindTopic, name, bound, parent)
 	}
-	_, err := svc.parent(bound)
-	return g, cmp.Or(err, svc.checkEnabled())
+	return g, cmp.Or(svc.checkParent(bound), svc.checkEnabled())
 }
 
 // Queues returns the light queues of a parent topic.
