@@ -42,7 +42,8 @@ func (s *Service) popKeyed(resp *Response, q *queue, at codec.QueueOffset) {
 	more := end > at
 	t.withKeyed(q.queueKey, func(k *keyorder.Queue) {
 		ready, _ := k.Expire(s.steady())
-		more, at = ready > 0 || k.Next < end && (k.Len() == 0 || resp.byKey && !t.isFull(k, &resp.set)), k.Next-codec.QueueOffset(ready)
+		more = ready > 0 || k.Next < end && (k.Len() == 0 || resp.byKey && !t.isFull(k, &resp.set))
+		at = k.Next - codec.QueueOffset(ready)
 	})
 	if more && !resp.stuck && !s.acting.Load() {
 		resp.More, resp.Rest = true, resp.Rest+int64(max(end-at, 0))
