@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"skylark/broker/internal/tasks"
 	"skylark/broker/lock"
 	"skylark/broker/statictopic"
 	"skylark/codec"
@@ -20,9 +21,6 @@ const SharedLockField = "skylarkShared"
 
 // sharedLockWait bounds the wait for former brokers, because Java's consumers give up a request for locks after a second.
 const sharedLockWait = 500 * time.Millisecond
-
-// locker is a client at a former broker.
-type locker struct{ group, clientID, broker string }
 
 // led returns the queue that a client names if this broker leads it, or else nil.
 func (svc *Service) led(name body.MessageQueue) *statictopic.Queue {
@@ -69,7 +67,7 @@ func (svc *Service) ShareLock(req *lock.Request) (refused []body.MessageQueue) {
 	refusals, late := make(chan []body.MessageQueue, len(asked)), make(chan struct{})
 	defer svc.o.Clock.AfterFunc(sharedLockWait, func() { close(late) }).Stop()
 	for broker, queues := range asked {
-		svc.share(codec.ReqLockBatchMQ, locker{req.Group, req.ClientID, broker}, queues, func(answer *codec.Command, err error) {
+		svc.share(codec.ReqLockBatchMQ, req, broker, queues, func(answer *codec.Command, err error) {
 			var got body.LockBatchResponseBody
 			if err != nil || body.Decode(answer.Body, &got) != nil {
 				got.LockOKMQSet = queues
@@ -93,33 +91,23 @@ func (svc *Service) ShareLock(req *lock.Request) (refused []body.MessageQueue) {
 // ShareUnlock releases locks at the former brokers. It does not wait. After an error, the lock there expires.
 func (svc *Service) ShareUnlock(req *lock.Request) {
 	for broker, queues := range svc.byFormerBroker(req, true) {
-		svc.share(codec.ReqUnlockBatchMQ, locker{req.Group, req.ClientID, broker}, queues, func(*codec.Command, error) {})
+		svc.share(codec.ReqUnlockBatchMQ, req, broker, queues, func(*codec.Command, error) {})
 	}
 }
 
-// share sends a request in the background, after the client's earlier ones: a client asks for a queue again without awaiting
-// its unlock.
-func (svc *Service) share(code int, by locker, queues []body.MessageQueue, done func(*codec.Command, error)) {
+// share sends a request in the background, after the earlier ones to that broker: a client asks for a queue again without
+// awaiting its unlock. Each broker has its own line, so that a silent one delays nothing else.
+func (svc *Service) share(code int, of *lock.Request, broker string, queues []body.MessageQueue,
+	done func(*codec.Command, error)) {
 	req, topic := codec.NewRequest(code), queues[0].Topic
 	req.SetBool(SharedLockField, true)
-	req.Body, _ = body.Encode(&body.LockBatchRequestBody{ConsumerGroup: by.group, ClientID: by.clientID, MQSet: queues})
+	req.Body, _ = body.Encode(&body.LockBatchRequestBody{ConsumerGroup: of.Group, ClientID: of.ClientID, MQSet: queues})
 	svc.mu.Lock()
 	defer svc.mu.Unlock()
-	before, over := svc.sharing[by], make(chan struct{})
-	if err := svc.Go(func() {
-		if before != nil {
-			<-before
-		}
-		done(svc.request(topic, by.broker, req))
-		close(over)
-		svc.mu.Lock()
-		defer svc.mu.Unlock()
-		if svc.sharing[by] == over {
-			delete(svc.sharing, by)
-		}
-	}); err != nil {
-		done(nil, err)
-		return
+	if svc.lines != nil && svc.lines[broker] == nil {
+		svc.lines[broker] = tasks.NewPool(1, maxQueuedCalls)
 	}
-	svc.sharing[by] = over
+	if svc.lines == nil || !svc.lines[broker].Submit(func() { done(svc.request(topic, broker, req)) }) {
+		done(nil, errBusy)
+	}
 }

@@ -77,7 +77,7 @@ type Service struct {
 	routes   map[string]*body.TopicRouteData
 	kept     map[share]bool // the results of checkKept, which expire with the routes
 	routesAt int64
-	sharing  map[locker]chan struct{} // is closed when the last request of share is over
+	lines    map[string]*tasks.Pool // of share, by former broker; nil after Close
 	// These two may lack any entry, and are cleared every trimInterval.
 	commits map[reader]lastCommit
 	gates   map[reader]*gate
@@ -96,16 +96,27 @@ type reader struct {
 func New(o Options) *Service {
 	return &Service{o: o, calls: tasks.NewPool(maxCalls, maxQueuedCalls), routes: map[string]*body.TopicRouteData{},
 		kept: map[share]bool{}, commits: map[reader]lastCommit{}, gates: map[reader]*gate{},
-		sharing: map[locker]chan struct{}{}}
+		lines: map[string]*tasks.Pool{}}
 }
 
-// Close waits for what Go has accepted.
-func (svc *Service) Close() { svc.calls.Close() }
+// Close waits for what Go and share have accepted.
+func (svc *Service) Close() {
+	svc.calls.Close()
+	svc.mu.Lock()
+	lines := svc.lines
+	svc.lines = nil
+	svc.mu.Unlock()
+	for _, line := range lines {
+		line.Close()
+	}
+}
+
+var errBusy = refusal.New(codec.RespSystemBusy, "too many requests for static topics wait for other brokers")
 
 // Go runs f, which may wait for other brokers, in the background.
 func (svc *Service) Go(f func()) error {
 	if !svc.calls.Submit(f) {
-		return refusal.New(codec.RespSystemBusy, "too many requests for static topics wait for other brokers")
+		return errBusy
 	}
 	return nil
 }

@@ -58,11 +58,13 @@ func TestFormerBrokerKeepsALockThatFollowsAnUnlock(t *testing.T) {
 	})
 }
 
+func loseAnswers(b *Instance) {
+	b.Net.SetHook(func(from, _ netip.AddrPort, _ int) mem.Fate { return mem.Fate{Lost: from == b.Self.StoreHost()} })
+}
+
 // Java's consumers wait a second for a lock.
 func TestLockDoesNotDependOnAFormerBroker(t *testing.T) {
-	for name, fail := range map[string]func(*Instance){"down": (*Instance).HangUpAndStop, "silent": func(a *Instance) {
-		a.Net.SetHook(func(from, _ netip.AddrPort, _ int) mem.Fate { return mem.Fate{Lost: from == a.Self.StoreHost()} })
-	}} {
+	for name, fail := range map[string]func(*Instance){"down": (*Instance).HangUpAndStop, "silent": loseAnswers} {
 		t.Run(name, func(t *testing.T) {
 			afterAMove(t, func(f *fleet, c *StaticCluster) {
 				fail(c.A)
@@ -72,4 +74,17 @@ func TestLockDoesNotDependOnAFormerBroker(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A Java consumer gives up its queues one by one.
+func TestUnlocksForASilentFormerBrokerDelayNoOtherRequest(t *testing.T) {
+	afterAMove(t, func(f *fleet, c *StaticCluster) {
+		loseAnswers(c.A)
+		for range 64 {
+			c.B.Unlock("g", "puller", movedQueue)
+		}
+		began := time.Now()
+		c.B.MustCall(codec.ReqGetMaxOffset, &codec.GetMaxOffsetRequestHeader{Topic: "T", QueueID: 1}, nil)
+		require.Less(f, time.Since(began), time.Second)
+	})
 }
