@@ -14,6 +14,17 @@ func (svc *Service) Lock(c reactor.Conn, req lock.Request) []body.MessageQueue {
 	return svc.o.Locks.Lock(req)
 }
 
+// LockCopies is Lock for the leader of a static topic's queues. That broker decides among the pullers, so its word replaces
+// any lock on a queue that has left this one. Its connection says nothing about the client.
+func (svc *Service) LockCopies(req lock.Request, hasLeft func(body.MessageQueue) bool) []body.MessageQueue {
+	for i, q := range req.Queues {
+		if owner := svc.o.Locks.Owner(req.Group, q); owner != req.ClientID && hasLeft(q) {
+			svc.o.Locks.Unlock(lock.Request{Group: req.Group, ClientID: owner, Queues: req.Queues[i : i+1]})
+		}
+	}
+	return svc.o.Locks.Lock(req)
+}
+
 // Unlock releases queues of a client.
 func (svc *Service) Unlock(c reactor.Conn, req lock.Request) {
 	req.Conn = svc.lockConn(c)

@@ -145,11 +145,16 @@ func (p *clientProcessor) lock(r *rpc.Request, req *lock.Request) response {
 	if req.Queues, err = p.shareLocks(r, req); err != nil {
 		return result(err)
 	}
-	held := p.clients.Lock(r.Conn(), *req)
-	if !r.OnLoop() && !isSharedLock(r) {
+	var held []body.MessageQueue
+	if isSharedLock(r) {
+		held = p.clients.LockCopies(*req, p.static.HasLeft)
+	} else if held = p.clients.Lock(r.Conn(), *req); !r.OnLoop() {
 		held = p.lockAtFormerBrokers(r, *req, held)
 	}
 	resp := jsonBody(&body.LockBatchResponseBody{LockOKMQSet: held})
+	if isSharedLock(r) {
+		resp = resp.with(static.SharedLockField, "true")
+	}
 	if r.OnLoop() {
 		return resp
 	}

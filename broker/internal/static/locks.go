@@ -16,7 +16,7 @@ import (
 // therefore repeats a client's locks and unlocks there, so that each broker keeps the two kinds apart by itself.
 
 // SharedLockField marks a lock or unlock that a leader repeats. It goes no further, since two brokers may both lead a queue
-// for a moment.
+// for a moment. The answer to a lock has it too, unless the broker treats a copy like any other lock.
 const SharedLockField = "skylarkShared"
 
 // sharedLockWait bounds the wait for former brokers, because Java's consumers give up a request for locks after a second.
@@ -29,6 +29,11 @@ func (svc *Service) led(name body.MessageQueue) *statictopic.Queue {
 		return nil
 	}
 	return m.Queues[name.QueueID]
+}
+
+// HasLeft reports whether a client names a logical queue of which this broker has only older messages.
+func (svc *Service) HasLeft(name body.MessageQueue) bool {
+	return svc.led(name) == nil && len(svc.PhysicalQueues(name)) > 0
 }
 
 // byFormerBroker sorts the queues of a request by the other brokers that have parts of them. Unless all is set, it leaves
@@ -58,7 +63,8 @@ func (svc *Service) SharesLock(req *lock.Request) bool {
 }
 
 // ShareLock takes or renews locks at the former brokers, and returns those that one of them has refused. A broker that does
-// not answer refuses nothing: the group may have finished there, and must not depend on it.
+// not answer refuses nothing: the group may have finished there, and must not depend on it. Nor does RocketMQ or an earlier
+// release, whose only reason would be the copy of an outdated lock.
 func (svc *Service) ShareLock(req *lock.Request) (refused []body.MessageQueue) {
 	asked := svc.byFormerBroker(req, false)
 	if len(asked) == 0 {
@@ -69,7 +75,7 @@ func (svc *Service) ShareLock(req *lock.Request) (refused []body.MessageQueue) {
 	for broker, queues := range asked {
 		svc.share(codec.ReqLockBatchMQ, req, broker, queues, func(answer *codec.Command, err error) {
 			var got body.LockBatchResponseBody
-			if err != nil || body.Decode(answer.Body, &got) != nil {
+			if err != nil || answer.Get(SharedLockField) == "" || body.Decode(answer.Body, &got) != nil {
 				got.LockOKMQSet = queues
 			}
 			refusals <- slices.DeleteFunc(slices.Clone(queues), func(q body.MessageQueue) bool {

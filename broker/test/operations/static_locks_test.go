@@ -8,7 +8,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	. "skylark/broker/internal/brokertest"
+	"skylark/broker/internal/static"
 	"skylark/codec"
+	"skylark/codec/body"
 	"skylark/internal/shared/insight"
 	"skylark/reactor/mem"
 )
@@ -86,5 +88,71 @@ func TestUnlocksForASilentFormerBrokerDelayNoOtherRequest(t *testing.T) {
 		began := time.Now()
 		c.B.MustCall(codec.ReqGetMaxOffset, &codec.GetMaxOffsetRequestHeader{Topic: "T", QueueID: 1}, nil)
 		require.Less(f, time.Since(began), time.Second)
+	})
+}
+
+// afterAMoveReleasingOnClose is afterAMove with brokers whose locks end with their connections.
+func afterAMoveReleasingOnClose(t *testing.T, test func(*fleet, *StaticCluster)) {
+	twoBrokers(t, "initPopOffsetByCheckMsgInMem=false\nqueueLockReleaseOnClose=true\n", func(f *fleet) {
+		c := moveWithBacklog(StaticClusterOf(f.T, f.a, f.b))
+		Elapse(2 * time.Second)
+		test(f, c)
+	})
+}
+
+// keepLock has a client renew its lock for longer than another client's would last.
+func keepLock(c *StaticCluster, clientID string) {
+	for range 5 {
+		require.NotEmpty(c.B.T, c.B.Lock("g", clientID, movedQueue))
+		Elapse(20 * time.Second)
+		require.Empty(c.B.T, PopTexts(popFormer(c)))
+	}
+}
+
+func TestCopyOfADeadConsumersLockKeepsNoPullerOut(t *testing.T) {
+	afterAMoveReleasingOnClose(t, func(f *fleet, c *StaticCluster) {
+		dying := c.B.Dial()
+		require.NotEmpty(f, dying.Lock("g", "first", movedQueue))
+		dying.Close()
+		Elapse(time.Second)
+		require.Empty(f, c.B.Locks.Owner("g", movedQueue))
+		keepLock(c, "second")
+	})
+}
+
+func TestCopyThatHasMissedAnUnlockKeepsNoPullerOut(t *testing.T) {
+	afterAMove(t, func(f *fleet, c *StaticCluster) {
+		require.NotEmpty(f, c.B.Lock("g", "first", movedQueue))
+		c.A.HangUpAndStop()
+		c.B.Unlock("g", "first", movedQueue)
+		require.NotEmpty(f, c.B.Lock("g", "second", movedQueue))
+		f.a = comeBack(c.A)
+		c.A = f.a
+		keepLock(c, "second")
+	})
+}
+
+func TestCopyOfALockOutlastsTheLeadersConnection(t *testing.T) {
+	afterAMoveReleasingOnClose(t, func(f *fleet, c *StaticCluster) {
+		require.NotEmpty(f, c.B.Lock("g", "puller", movedQueue))
+		Elapse(5 * time.Second) // in which the lock is saved
+		f.b = c.B.Kill()
+		Elapse(5 * time.Second)
+		require.Equal(f, "puller", f.b.Locks.Owner("g", movedQueue))
+		require.Empty(f, PopTexts(popFormer(c)))
+	})
+}
+
+func TestSharedLockTakesNothingFromAPullerAtTheLeader(t *testing.T) {
+	afterAMove(t, func(f *fleet, c *StaticCluster) {
+		for _, q := range []body.MessageQueue{movedQueue, c.B.Self.Queue("U", 0)} {
+			require.NotEmpty(f, c.B.Lock("g", "first", q))
+			req := codec.NewRequest(codec.ReqLockBatchMQ)
+			req.SetBool(static.SharedLockField, true)
+			req.Body, _ = body.Encode(&body.LockBatchRequestBody{ConsumerGroup: "g", ClientID: "second",
+				MQSet: []body.MessageQueue{q}})
+			require.Equal(f, codec.RespSuccess, c.B.Do(req).Code)
+			require.Equal(f, "first", c.B.Locks.Owner("g", q))
+		}
 	})
 }
