@@ -27,9 +27,12 @@ func (svc *Service) ListReaders(topic string, owed bool) insight.Readers {
 			all.Incomplete = all.Incomplete || !codec.IsLMQ(name) && !codec.IsSystemTopic(name) && unrecorded(name)
 		}
 	}
-	for _, group := range svc.o.Offsets.GroupsOf(topic) {
-		if svc.o.Roster.HasNamed(group, topic) && svc.o.Stale.Clusters(stale.Subscriber{Group: group, Topic: topic}, inherited) {
-			all.Clustering = append(all.Clustering, group)
+	seen := map[stale.Subscriber]bool{}
+	for _, r := range all.List {
+		if s := (stale.Subscriber{Group: r.Group, Topic: r.Topic}); r.Client != "" && !seen[s] {
+			if seen[s] = true; svc.o.Stale.Clusters(s, inherited) && len(svc.o.Offsets.Offsets(r.Group, r.Topic)) > 0 {
+				all.Clustering = append(all.Clustering, insight.Reader{Group: r.Group, Topic: r.Topic})
+			}
 		}
 	}
 	all.LacksSlave = isMaster && svc.o.Cluster.LacksSlave()

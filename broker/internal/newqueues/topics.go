@@ -154,8 +154,11 @@ func (svc *Service) oweBroadcastersOf(addr, name string, since int64) error {
 			if name != "" && len(logical) > 0 { // the topic has older queues, so a lack of offsets shows an heir of the client id
 				svc.o.Stale.ClearIdle(stale.Reader{Group: r.Group, ClientID: r.Client, Topic: name}.BeforeTopic())
 			}
-			if name != "" && r.Client != "" && !slices.Contains(theirs.Clustering, r.Group) { // its offsets show no backlog
-				svc.o.Stale.NoteBroadcasting(stale.Subscriber{Group: r.Group, Topic: name}, svc.o.Clock.Millis())
+			// What its group has just got here for its offsets there is no backlog.
+			s := stale.Subscriber{Group: r.Group, Topic: owed}
+			justGot := name != "" || svc.o.Stale.AwaitedSince(s) >= since && len(svc.o.Offsets.Offsets(r.Group, owed)) == 0
+			if justGot && r.Client != "" && !slices.Contains(theirs.Clustering, insight.Reader{Group: r.Group, Topic: owed}) {
+				svc.o.Stale.NoteBroadcasting(s, svc.o.Clock.Millis())
 			}
 		}
 	}

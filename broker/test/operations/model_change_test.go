@@ -369,6 +369,34 @@ func TestFirstBroadcasterGetsTheBacklogOfABrokerThatWasAway(t *testing.T) {
 	})
 }
 
+// The broker awaits the group for the sake of the offsets that it has left on the other.
+func TestNewMemberGetsNoHistoryFromABrokerThatMissedTheChangeOfModel(t *testing.T) {
+	for name, clustersAgain := range map[string]bool{"it still broadcasts": false, "it is clustering again": true} {
+		t.Run(name, func(t *testing.T) {
+			twoBrokers(t, "", func(f *fleet) {
+				f.a.CreateTopic("T", 2, 6)
+				f.a.CreateGroup("all", nil)
+				f.b.CreateTopic("T", 2, 6)
+				f.b.MustSend("T", 1, "", "old")
+				Elapse(overAnHour)
+				f.b.HangUpAndStop()
+				leaveBacklogFor(f.a, time.Minute)
+				require.Equal(f, backlog, restarted{"c", body.ConsumePassively, noOffset}.read(f, f.a))
+				var want []string
+				if Elapse(time.Minute); clustersAgain {
+					leaveBacklogFor(f.a, time.Minute)
+					want = []string{"later"}
+				}
+				f.b = comeBack(f.b)
+				f.b.MustSend("T", 1, "", "later")
+				Elapse(overAnHour)
+				require.Equal(f, want, restarted{"new", body.ConsumePassively, noOffset}.read(f, f.b))
+				require.Equal(f, []string{"later"}, restarted{"c", body.ConsumePassively, keptFile}.read(f, f.b))
+			})
+		})
+	}
+}
+
 // The group has no offsets on the broker, which owes it messages all the same.
 func TestFirstBroadcasterGetsTheBacklogOfAGroupThatHasNotReadTheQueue(t *testing.T) {
 	for name, change := range map[string]func(*fleet) *Instance{

@@ -19,8 +19,8 @@ type Readers struct {
 	// Doubtful are the groups that may have unlisted clients for one of these reasons. They are known to broadcast, or have a
 	// retry topic and no offsets: a group's first heartbeat makes that topic, in RocketMQ too.
 	Doubtful []string `json:"doubtful,omitempty"`
-	// Clustering are the groups on the list of one topic that have committed since they last broadcast.
-	Clustering []string `json:"clustering,omitempty"`
+	// Clustering are the groups on the list that have committed in a topic since they last broadcast. It names no clients.
+	Clustering []Reader `json:"clustering,omitempty"`
 	// Gap says that readers may be missing whose groups the broker cannot name, or may not show.
 	Gap bool `json:"gap,omitempty"`
 	// Starting says that running consumers may be missing until their next heartbeat.
