@@ -2,6 +2,7 @@ package static
 
 import (
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"skylark/broker/internal/tasks"
@@ -21,6 +22,14 @@ const SharedLockField = "skylarkShared"
 
 // sharedLockWait bounds the wait for former brokers, because Java's consumers give up a request for locks after a second.
 const sharedLockWait = 500 * time.Millisecond
+
+// line sends the copies to one former broker in order: a client asks for a queue again without awaiting its unlock. Each
+// broker has its own, so that a silent one delays nothing else.
+type line struct {
+	calls *tasks.Pool
+	// silent says that a lock has waited in vain, and no answer has come since. Each further wait would hold up a worker.
+	silent atomic.Bool
+}
 
 // led returns the queue that a client names if this broker leads it, or else nil.
 func (svc *Service) led(name body.MessageQueue) *statictopic.Queue {
@@ -70,10 +79,11 @@ func (svc *Service) ShareLock(req *lock.Request) (refused []body.MessageQueue) {
 	if len(asked) == 0 {
 		return nil
 	}
-	refusals, late := make(chan []body.MessageQueue, len(asked)), make(chan struct{})
+	awaited, late := map[*line]chan []body.MessageQueue{}, make(chan struct{})
 	defer svc.o.Clock.AfterFunc(sharedLockWait, func() { close(late) }).Stop()
 	for broker, queues := range asked {
-		svc.share(codec.ReqLockBatchMQ, req, broker, queues, func(answer *codec.Command, err error) {
+		refusals := make(chan []body.MessageQueue, 1)
+		l := svc.share(codec.ReqLockBatchMQ, req, broker, queues, func(answer *codec.Command, err error) {
 			var got body.LockBatchResponseBody
 			if err != nil || answer.Get(SharedLockField) == "" || body.Decode(answer.Body, &got) != nil {
 				got.LockOKMQSet = queues
@@ -82,13 +92,20 @@ func (svc *Service) ShareLock(req *lock.Request) (refused []body.MessageQueue) {
 				return slices.Contains(got.LockOKMQSet, q)
 			})
 		})
+		if l != nil && !l.silent.Load() {
+			awaited[l] = refusals
+		}
 	}
-	for range asked {
+	for l, refusals := range awaited {
 		select {
 		case queues := <-refusals:
 			refused = append(refused, queues...)
 		case <-late:
-			return refused
+			if len(refusals) > 0 { // the wait for another broker has used up the time
+				refused = append(refused, <-refusals...)
+			} else {
+				l.silent.Store(true)
+			}
 		}
 	}
 	return refused
@@ -101,19 +118,25 @@ func (svc *Service) ShareUnlock(req *lock.Request) {
 	}
 }
 
-// share sends a request in the background, after the earlier ones to that broker: a client asks for a queue again without
-// awaiting its unlock. Each broker has its own line, so that a silent one delays nothing else.
+// share sends a request in the background, and returns its line. It returns nil if there is no room for the request.
 func (svc *Service) share(code int, of *lock.Request, broker string, queues []body.MessageQueue,
-	done func(*codec.Command, error)) {
+	done func(*codec.Command, error)) *line {
 	req, topic := codec.NewRequest(code), queues[0].Topic
 	req.SetBool(SharedLockField, true)
 	req.Body, _ = body.Encode(&body.LockBatchRequestBody{ConsumerGroup: of.Group, ClientID: of.ClientID, MQSet: queues})
 	svc.mu.Lock()
 	defer svc.mu.Unlock()
 	if svc.lines != nil && svc.lines[broker] == nil {
-		svc.lines[broker] = tasks.NewPool(1, maxQueuedCalls)
+		svc.lines[broker] = &line{calls: tasks.NewPool(1, maxQueuedCalls)}
 	}
-	if svc.lines == nil || !svc.lines[broker].Submit(func() { done(svc.request(topic, broker, req)) }) {
-		done(nil, errBusy)
+	l := svc.lines[broker]
+	if l == nil || !l.calls.Submit(func() {
+		answer, err := svc.request(topic, broker, req)
+		if done(answer, err); err == nil {
+			l.silent.Store(false)
+		}
+	}) {
+		return nil
 	}
+	return l
 }

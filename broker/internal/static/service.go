@@ -77,7 +77,7 @@ type Service struct {
 	routes   map[string]*body.TopicRouteData
 	kept     map[share]bool // the results of checkKept, which expire with the routes
 	routesAt int64
-	lines    map[string]*tasks.Pool // of share, by former broker; nil after Close
+	lines    map[string]*line // by former broker; nil after Close
 	// These two may lack any entry, and are cleared every trimInterval.
 	commits map[reader]lastCommit
 	gates   map[reader]*gate
@@ -96,7 +96,7 @@ type reader struct {
 func New(o Options) *Service {
 	return &Service{o: o, calls: tasks.NewPool(maxCalls, maxQueuedCalls), routes: map[string]*body.TopicRouteData{},
 		kept: map[share]bool{}, commits: map[reader]lastCommit{}, gates: map[reader]*gate{},
-		lines: map[string]*tasks.Pool{}}
+		lines: map[string]*line{}}
 }
 
 // Close waits for what Go and share have accepted.
@@ -106,8 +106,8 @@ func (svc *Service) Close() {
 	lines := svc.lines
 	svc.lines = nil
 	svc.mu.Unlock()
-	for _, line := range lines {
-		line.Close()
+	for _, l := range lines {
+		l.calls.Close()
 	}
 }
 

@@ -78,6 +78,26 @@ func TestLockDoesNotDependOnAFormerBroker(t *testing.T) {
 	}
 }
 
+// Each wait takes one of the few workers for administrative requests.
+func TestLocksStopWaitingForASilentFormerBrokerUntilItAnswers(t *testing.T) {
+	afterAMove(t, func(f *fleet, c *StaticCluster) {
+		loseAnswers(c.A)
+		require.NotEmpty(f, c.B.Lock("g", "puller", movedQueue))
+		began := time.Now()
+		require.NotEmpty(f, c.B.Lock("g", "puller", movedQueue))
+		require.Zero(f, time.Since(began))
+
+		c.A.Net.SetHook(nil)
+		f.a = c.A.Restart()
+		c.A = f.a
+		Elapse(time.Minute)
+		c.B.Unlock("g", "puller", movedQueue)
+		Elapse(2 * time.Second)
+		require.Len(f, popFormer(c), 2)
+		require.Empty(f, c.B.Lock("g", "puller", movedQueue))
+	})
+}
+
 // A Java consumer gives up its queues one by one.
 func TestUnlocksForASilentFormerBrokerDelayNoOtherRequest(t *testing.T) {
 	afterAMove(t, func(f *fleet, c *StaticCluster) {
