@@ -64,8 +64,11 @@ func (svc *Service) deniedSince(s stale.Subscriber) int64 {
 	return 0
 }
 
-// KeepDenials stores the denials for the next master until the broker stops: at once, but at most once a second. Each minute
-// it drops the expired ones, and stores those that this replica has noted as a slave.
+// pausePerDenial keeps a user without rights from having a large table rewritten every second.
+const pausePerDenial = 15 * time.Millisecond
+
+// KeepDenials stores the denials for the next master until the broker stops: at once, but with a pause of a second to a
+// minute. Each minute it drops the expired ones, and stores those that this replica has noted as a slave.
 func (svc *Service) KeepDenials() {
 	t, stop := svc.o.Clock.NewTicker(time.Minute), svc.o.Tasks.Stopping()
 	defer t.Stop()
@@ -77,7 +80,7 @@ func (svc *Service) KeepDenials() {
 		case <-svc.o.Access.DenialNoted():
 		}
 		svc.storeDenials("")
-		pause := svc.o.Clock.NewTicker(time.Second)
+		pause := svc.o.Clock.NewTicker(min(time.Second+time.Duration(len(svc.o.Access.Denials()))*pausePerDenial, time.Minute))
 		tasks.Tick(pause, stop)
 		pause.Stop()
 	}

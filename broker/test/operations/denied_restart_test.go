@@ -128,6 +128,32 @@ func TestDenialAtASlaveOutlastsTwoFailovers(t *testing.T) {
 	})
 }
 
+// Each change rewrites the table's file, which many denials make large.
+func TestManyDenialsAreStoredRarely(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := Start(t, Setup{Virtual: true, FS: vfs.NewMem(), Conf: ACLConf})
+		b.CreateTopic("T", 1, 6)
+		b.AddUser("noisy")
+		noisy := b.As("noisy")
+		for i := range 2000 {
+			denyStart(noisy, fmt.Sprint("burst-", i))
+		}
+		Elapse(2 * time.Second)
+		before := len(b.Stale.Snapshot())
+		entries, writes := before, 0
+		for i := range 60 {
+			denyStart(noisy, fmt.Sprint("trickle-", i))
+			Elapse(time.Second)
+			if now := len(b.Stale.Snapshot()); now != entries {
+				entries, writes = now, writes+1
+			}
+		}
+		require.Equal(t, 1, writes, "2,000 denials make a pause of 31 s")
+		Elapse(time.Minute)
+		require.Len(t, b.Stale.Snapshot(), before+60)
+	})
+}
+
 func TestStoredDenialsAreBoundedAndExpire(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &fleet{T: t, b: Start(t, Setup{Virtual: true, FS: vfs.NewMem(), Conf: ACLConf})}
