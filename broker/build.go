@@ -220,7 +220,8 @@ func (b *Broker) buildServices(h inside.Hooks, crashed bool) error {
 	})
 	b.newQueues = newqueues.New(newqueues.Options{Config: b.o.Config, Clock: b.o.Clock, Log: b.log, Self: b.self,
 		Tasks: b.tasks, Store: b.store, Topics: b.topics, Statics: b.statics, Offsets: b.offsets, Registrar: b.registrar,
-		Groups: b.groups, Writable: b.mirrors.Writable, Roster: b.roster, Stale: b.stale, Access: b.access})
+		Groups: b.groups, Writable: b.mirrors.Writable, Roster: b.roster, Stale: b.stale, Access: b.access,
+		Consumers: b.clients.Consumers()})
 	b.passedOver = &passedover.Tracker{Store: b.store, Consumers: b.clients.Consumers(), Clock: b.o.Clock, Log: b.log}
 	b.passedOver.Load(b.o.FS, path.Join(b.o.Config.Store().StorePathRootDir, "config"))
 	b.receive = receive.New(receive.Options{

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"skylark/internal/clock"
 	"skylark/reactor"
 )
 
@@ -18,7 +19,8 @@ type memberFilters struct {
 }
 
 type member struct {
-	subs map[string]*Subscription // by topic; never changed
+	subs  map[string]*Subscription // by topic; never changed
+	since map[string]int64         // by topic, the time in ms of the first heartbeat that named it; never changed
 	// outdated means that a pull has named a subscription that no heartbeat has brought.
 	outdated atomic.Bool
 }
@@ -73,6 +75,18 @@ func (c *Consumers) Variants(topic string) []*Subscription {
 	return nil
 }
 
+// SubscribedSince returns the time in ms since which some clustering member has subscribed to a topic, or 0.
+func (c *Consumers) SubscribedSince(topic string) (since int64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for id, m := range c.own.byConn {
+		if !c.clients[id].broadcasts {
+			since = clock.Earlier(since, m.since[topic])
+		}
+	}
+	return since
+}
+
 // knowsSubscriptions needs c.mu, as do the functions below.
 func (c *Consumers) knowsSubscriptions(connID uint64) bool {
 	m := c.own.byConn[connID]
@@ -82,11 +96,12 @@ func (c *Consumers) knowsSubscriptions(connID uint64) bool {
 // updateSubscriptions takes a member's heartbeat, and reports whether its topics came or went.
 func (c *Consumers) updateSubscriptions(connID uint64, list []*Subscription) (changed bool) {
 	before, last := *c.subs.Load(), c.own.byConn[connID]
-	subs := make(map[string]*Subscription, len(list))
+	subs, since := make(map[string]*Subscription, len(list)), make(map[string]int64, len(list))
 	for _, s := range list {
 		topic := s.Data.Topic
-		if subs[topic] = s; last != nil && last.subs[topic] != nil {
+		if subs[topic], since[topic] = s, c.clients[connID].LastUpdate; last != nil && last.subs[topic] != nil {
 			old := last.subs[topic]
+			since[topic] = last.since[topic]
 			if old.Data.SubVersion > s.Data.SubVersion || old.Data.SubVersion == s.Data.SubVersion && old.SameFilter(s) {
 				subs[topic] = old
 			}
@@ -96,7 +111,7 @@ func (c *Consumers) updateSubscriptions(connID uint64, list []*Subscription) (ch
 	if c.own.byConn == nil {
 		c.own.byConn = map[uint64]*member{}
 	}
-	c.own.byConn[connID] = &member{subs: subs}
+	c.own.byConn[connID] = &member{subs: subs, since: since}
 	c.own.mu.Unlock()
 	switch {
 	case last != nil && maps.Equal(last.subs, subs):

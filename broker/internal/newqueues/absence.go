@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"skylark/broker/internal/stale"
-	"skylark/broker/internal/tasks"
 	"skylark/codec"
 	"skylark/internal/chans"
 	"skylark/internal/clock"
@@ -55,62 +54,23 @@ func (svc *Service) Elected() {
 	svc.Returned(now)
 }
 
-// deniedSince returns the time in ms of a subscriber's first denial, or 0. Each replica group has its own policies, so a
-// group may begin on the others while this one denies it. It must then start where the queues ended at its first attempt.
-func (svc *Service) deniedSince(s stale.Subscriber) int64 {
-	if since := svc.o.Access.DeniedSince(s.Group, s.Topic, svc.o.Stale.Denials(s)); since != 0 && svc.isOrdinary(s.Topic) {
-		return since
-	}
-	return 0
-}
-
-// pausePerDenial keeps a user without rights from having a large table rewritten every second.
-const pausePerDenial = 15 * time.Millisecond
-
-// KeepDenials stores the denials for the next master until the broker stops: at once, but with a pause of a second to a
-// minute. Each minute it drops the expired ones, and stores those that this replica has noted as a slave.
-func (svc *Service) KeepDenials() {
-	t, stop := svc.o.Clock.NewTicker(time.Minute), svc.o.Tasks.Stopping()
-	defer t.Stop()
-	for running := true; running; {
-		select {
-		case <-stop:
-			running = false
-		case <-t.C():
-		case <-svc.o.Access.DenialNoted():
-		}
-		svc.storeDenials("")
-		pause := svc.o.Clock.NewTicker(min(time.Second+time.Duration(len(svc.o.Access.Denials()))*pausePerDenial, time.Minute))
-		tasks.Tick(pause, stop)
-		pause.Stop()
-	}
-}
-
-// storeDenials also drops those of a deleted group unless that is "".
-func (svc *Service) storeDenials(deleted string) {
-	if !svc.o.Self.IsSlave() {
-		svc.o.Stale.UpdateDenials(svc.o.Clock.Millis(), deleted, svc.o.Access.Denials)
-		svc.o.Stale.Save()
-	}
-}
-
 // MayOwe reports whether OwedFrom can have an offset for a group. It does not wait.
 func (svc *Service) MayOwe(group, name string) bool {
 	s := stale.Subscriber{Group: group, Topic: name}
-	return svc.o.Stale.Awaits(s) || svc.deniedSince(s) != 0 || svc.unanswered.Load().topics[name] != 0 ||
+	return svc.o.Stale.Awaits(s) || svc.delayedSince(s) != 0 || svc.unanswered.Load().topics[name] != 0 ||
 		svc.uninformedSince() != 0 || svc.isOverdue(name)
 }
 
 // OwedFrom returns where a group without an offset begins a queue in place of its end. It may wait for the disk.
 func (svc *Service) OwedFrom(group, name string, id int32) (at codec.QueueOffset, ok bool) {
 	s := stale.Subscriber{Group: group, Topic: name}
-	since, denied := svc.o.Stale.AwaitedSince(s), svc.deniedSince(s)
+	since, delayed := svc.o.Stale.AwaitedSince(s), svc.delayedSince(s)
 	if since == 0 { // a younger topic has no group that began during the absence
 		if since = svc.o.Stale.AwaitedSince(stale.Everyone); since != 0 && svc.firstStoreTime(name) >= since {
 			since = 0
 		}
 	}
-	if since = clock.Earlier(clock.Earlier(since, denied), svc.owedToAll(name, true)); since == 0 {
+	if since = clock.Earlier(clock.Earlier(since, delayed), svc.owedToAll(name, true)); since == 0 {
 		return 0, false
 	}
 	at, _ = queuestart.Since(svc.o.Store, name, id, since) // an earlier offset skips nothing

@@ -15,6 +15,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"skylark/broker/conn"
 	"skylark/broker/group"
 	"skylark/broker/internal/local"
 	"skylark/broker/internal/registry"
@@ -55,6 +56,7 @@ type Options struct {
 	Roster    *roster.Table
 	Stale     *stale.Table
 	Access    *access.Service
+	Consumers *conn.ConsumerManager
 	Registrar *registry.Registrar
 	// Writable refuses the topics whose offsets come from a mirror.
 	Writable func(topic string) error

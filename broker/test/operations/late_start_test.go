@@ -1,0 +1,78 @@
+package operations_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	. "skylark/broker/internal/brokertest"
+	"skylark/codec"
+	"skylark/codec/body"
+)
+
+// Java's client asks a random broker of the topic for the group's members. If that one denies it, the client takes up no
+// queue at all until its next rebalance, 20 s later, not even on the brokers where it has its rights.
+func TestGroupThatOneBrokerDeniesMissesNothingOnTheOther(t *testing.T) {
+	withOldTopic(t, func(f *fleet) {
+		heartbeat := &body.HeartbeatData{ClientID: "c", ConsumerDataSet: []*body.ConsumerData{
+			{GroupName: "new", MessageModel: body.Clustering, SubscriptionDataSet: []*body.SubscriptionData{{Topic: "T"}}}}}
+		denied, allowed := f.a.AddUser("u"), f.b.AddUser("u", "Group:* Sub", "Topic:T Sub,Get")
+		Permitted(f, allowed.CallJSON(codec.ReqHeartBeat, nil, heartbeat))
+		Forbidden(f, denied.CallJSON(codec.ReqHeartBeat, nil, heartbeat))
+		Forbidden(f, denied.Call(codec.ReqGetConsumerListByGroup,
+			&codec.ConsumerGroupRequestHeader{ConsumerGroup: "new"}, nil))
+		Elapse(5 * time.Second)
+		f.b.SendN("T", 0, 3)
+		Elapse(15 * time.Second)
+		grant(f.a, "u")
+		require.Equal(f, []string{"m0", "m1", "m2"}, beginPulling(f, "new", 0, true))
+	})
+}
+
+func TestGroupThatTakesItsQueuesLateBeginsAtItsSubscription(t *testing.T) {
+	sent := []string{"m0", "m1", "m2"}
+	for name, tc := range map[string]struct {
+		kind  body.ConsumeType
+		model body.MessageModel
+		topic string // of the first heartbeat
+		delay time.Duration
+		want  []string
+	}{
+		"at the next rebalance":       {body.ConsumePassively, body.Clustering, "T", 20 * time.Second, sent},
+		"after more than an hour":     {body.ConsumePassively, body.Clustering, "T", overAnHour, sent},
+		"a pull consumer":             {body.ConsumeActively, body.Clustering, "T", 20 * time.Second, sent},
+		"at once":                     {body.ConsumePassively, body.Clustering, "T", time.Second, nil},
+		"it has just added the topic": {body.ConsumePassively, body.Clustering, "U", time.Minute, nil},
+		"the member broadcasts":       {body.ConsumePassively, body.Broadcasting, "T", time.Minute, nil},
+		"a pull consumer's choice":    {body.ConsumeActively, body.Clustering, "T", overAnHour, nil},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withOldTopic(t, func(f *fleet) {
+				member := f.b.Dial()
+				beat := func(topic string) {
+					data := Consumer(f, "new", time.Now().UnixMilli(), topic+" *")
+					data.ConsumeType, data.MessageModel = tc.kind, tc.model
+					member.Beat("c", data)
+				}
+				beat(tc.topic)
+				f.b.SendN("T", 0, 3)
+				for left := tc.delay; left > 0; left -= time.Minute {
+					Elapse(min(left, time.Minute))
+					beat(tc.topic)
+				}
+				beat("T")
+				require.Equal(f, tc.want, beginPulling(f, "new", 0, true))
+			})
+		})
+	}
+}
+
+func TestGroupThatPopsLateBeginsAtItsSubscription(t *testing.T) {
+	withOldTopic(t, func(f *fleet) {
+		f.b.Dial().Beat("c", Consumer(f, "new", 1, "T *"))
+		f.b.SendN("T", 0, 3)
+		Elapse(20 * time.Second)
+		require.Equal(f, []string{"m0", "m1", "m2"}, beginPopping(f, "new", 0))
+	})
+}
