@@ -135,7 +135,9 @@ func TestManyDenialsAreStoredRarely(t *testing.T) {
 		b.CreateTopic("T", 1, 6)
 		b.AddUser("noisy")
 		noisy := b.As("noisy")
-		for i := range 2000 {
+		denyStart(noisy, "first")
+		synctest.Wait() // the burst falls into the pause after it
+		for i := range 1999 {
 			denyStart(noisy, fmt.Sprint("burst-", i))
 		}
 		Elapse(2 * time.Second)
