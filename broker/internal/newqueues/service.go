@@ -83,6 +83,7 @@ type Service struct {
 	absence  *absence            // the last one, for newFor after it
 	answered map[string]bool     // the brokers that have had no question left at some time since then
 	listedIn int64               // the last value of began at which a round has listed the brokers; 0 on a slave
+	relist   bool                // a broker has just been taken for down, but may have registered after the last listing
 	failing  bool
 }
 
@@ -126,6 +127,10 @@ func (svc *Service) Run() {
 			if svc.listedIn != 0 {
 				svc.noteUnanswered(nil, 0, remembered, true)
 			}
+		}
+		if svc.relist {
+			svc.relist = false
+			svc.round(true)
 		}
 	}
 }

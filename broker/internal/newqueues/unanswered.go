@@ -125,7 +125,7 @@ func (svc *Service) missedBy(last map[string]missed, since int64, remembered map
 			}
 		}
 		if len(m.topics) > 0 && (!complete || now.Sub(m.named) < newFor) {
-			next[name] = m
+			next[name], svc.relist = m, svc.relist || !wasDown
 		}
 	}
 	return next
