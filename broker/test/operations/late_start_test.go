@@ -76,3 +76,28 @@ func TestGroupThatPopsLateBeginsAtItsSubscription(t *testing.T) {
 		require.Equal(f, []string{"m0", "m1", "m2"}, beginPopping(f, "new", 0))
 	})
 }
+
+func TestDeletedGroupIsNotLedBackToItsMembersSubscription(t *testing.T) {
+	for name, tc := range map[string]struct {
+		begin func(*fleet) []string
+		want  []string
+	}{
+		"pull": {func(f *fleet) []string { return beginPulling(f, "G", 0, true) }, nil},
+		"pop":  {func(f *fleet) []string { return beginPopping(f, "G", 0) }, []string{"m2"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withOldTopic(t, func(f *fleet) {
+				member := f.b.Dial()
+				member.Beat("c", Consumer(f, "G", 1, "T *"))
+				f.b.SendN("T", 0, 3)
+				f.b.Commit("G", "T", 0, 5)
+				Elapse(time.Minute)
+				f.b.MustCall(codec.ReqDeleteSubscriptionGroup,
+					&codec.DeleteSubscriptionGroupRequestHeader{GroupName: "G", CleanOffset: true}, nil)
+				member.Beat("c", Consumer(f, "G", 1, "T *"))
+				Elapse(20 * time.Second)
+				require.Equal(f, tc.want, tc.begin(f))
+			})
+		})
+	}
+}
