@@ -41,7 +41,7 @@ func drawMix(seed uint64) (m mix, settings string, controllers int) {
 		settings string
 		percent  int
 	}{{syncFlush, 60}, {guarded, 40}, {suppression, 40}, {balanced, 25}, {tiered, 30}, {keyValueQueues, 20},
-		{expiring, 85}, {"archiveCopyBytesPerSecond=5000\n", 50}} {
+		{expiring, 85}, {throttled, 50}} {
 		if chance(option.percent) {
 			settings += option.settings
 		}

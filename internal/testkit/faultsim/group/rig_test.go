@@ -9,6 +9,7 @@ import (
 	"os"
 	"runtime"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -322,7 +323,7 @@ func (r *rig) servingMaster(v view) *machine {
 // awaitSync returns the master once all three brokers are complete, in the SyncStateSet, and have logs of one length.
 func (r *rig) awaitSync() (master *machine) {
 	r.t.Helper()
-	r.await("all brokers are in sync", func() bool {
+	inSync := func() bool {
 		v := r.observer.lookUp()
 		if master = r.servingMaster(v); master == nil || len(v.inSync) < len(r.brokers) {
 			return false
@@ -338,9 +339,26 @@ func (r *rig) awaitSync() (master *machine) {
 			return got == nil || got.BrokerID == codec.MasterID || got.MaxOffset != want.MaxOffset ||
 				r.runtimeInfo(m)["replicaLacks"] != ""
 		})
-	})
+	}
+	if !within(waitLimit, inSync) && !within(r.copyTimeLeft(), inSync) {
+		r.fatalf("no progress: waited %v until all brokers are in sync", waitLimit)
+	}
 	r.note("in sync, with master %v", master)
 	return master
+}
+
+// throttled limits the copy of the archives to throttledRate bytes a second.
+const throttled, throttledRate = "archiveCopyBytesPerSecond=5000\n", 5000
+
+// copyTimeLeft returns how long the throttle keeps some replica incomplete, with a second for the requests. It is 0 if no
+// copy is throttled.
+func (r *rig) copyTimeLeft() (longest time.Duration) {
+	for _, m := range r.brokers {
+		if left, _ := strconv.Atoi(r.runtimeInfo(m)["archiveCopyRemainingBytes"]); left > 0 && r.has(throttled) {
+			longest = max(longest, time.Duration(left)*time.Second/throttledRate+time.Second)
+		}
+	}
+	return longest
 }
 
 // delayLog makes the replication port's traffic from a master late, and leaves the other ports alone.
