@@ -3,6 +3,7 @@ package bench
 import (
 	"context"
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -141,6 +142,21 @@ func TestConsumeReportsARefusedSubscription(t *testing.T) {
 		_, err := Run(t.Context(), o)
 		require.ErrorContains(t, err, "the broker refuses the subscription: REQUEST_CODE_NOT_SUPPORTED")
 	})
+}
+
+// A broker tells a new member to rebalance, and that request can come in one read with the heartbeat's answer.
+func TestRequestAfterTheHeartbeatsAnswerIsNoRefusal(t *testing.T) {
+	ours, brokers := net.Pipe()
+	defer ours.Close()
+	go func() {
+		defer brokers.Close()
+		_, _ = brokers.Read(make([]byte, 1))
+		answer := codec.NewResponse(&codec.Command{Opaque: heartbeatOpaque}, codec.RespSuccess, "")
+		_, _ = brokers.Write(codec.NewRequest(codec.ReqNotifyConsumerIDsChanged).AppendTo(answer.AppendTo(nil)))
+		_, _ = brokers.Read(make([]byte, 1)) // until the test ends
+	}()
+	p := &puller{c: &consumer{o: &Options{SQL: "a > 1", Timeout: time.Minute}}, heartbeat: []byte{0}}
+	require.NoError(t, p.introduce(ours))
 }
 
 func TestConsumeCreatesItsGroups(t *testing.T) {

@@ -128,11 +128,12 @@ func (p *puller) introduce(nc net.Conn) error {
 		}
 		if err := r.each(func(f codec.Frame) error {
 			a, err := client.PeekAnswer(f, &r.cmd)
-			answered = answered || err == nil && a.IsResponse() && a.Opaque == heartbeatOpaque
-			if err == nil && answered && a.Code != codec.RespSuccess {
-				err = fmt.Errorf("%w: %s", errSubscriptionRefused, codec.ResponseCodeName(a.Code))
+			if err != nil || !a.IsResponse() || a.Opaque != heartbeatOpaque {
+				return err
+			} else if answered = true; a.Code != codec.RespSuccess {
+				return fmt.Errorf("%w: %s", errSubscriptionRefused, codec.ResponseCodeName(a.Code))
 			}
-			return err
+			return nil
 		}); err != nil {
 			return err
 		}
