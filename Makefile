@@ -227,6 +227,7 @@ lint: vet-cross ## Run the formatter check, go vet and the linters
 	check=$$($(GO) tool -n staticcheck) && (cd test/console && $(GO) vet . && "$$check" .) && \
 		cd deploy/dist && $(GO) vet . && "$$check" .
 	$(GO) test -vet=off $(GOFLAGS_ALL) ./test/lint ./config
+	./scripts/faultsim-mutations -c
 
 lint-js: .ci/js/node_modules/.package-lock.json ## Check new JavaScript with ESLint and tsc; needs Node.js
 	.ci/js/check
