@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"skylark/broker/internal/stale"
-	"skylark/broker/internal/tasks"
 	"skylark/internal/clock"
 )
 
@@ -60,9 +59,8 @@ func (svc *Service) KeepDenials() {
 		case <-svc.o.Access.DenialNoted():
 		}
 		svc.storeDenials("")
-		pause := svc.o.Clock.NewTicker(min(time.Second+time.Duration(len(svc.o.Access.Denials()))*pausePerDenial, time.Minute))
-		tasks.Tick(pause, stop)
-		pause.Stop()
+		pause := time.Second + time.Duration(len(svc.o.Access.Denials()))*pausePerDenial
+		clock.Sleep(svc.o.Clock, min(pause, time.Minute), nil, stop)
 	}
 }
 
