@@ -15,6 +15,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -178,9 +179,13 @@ func (b *Instance) HangUpAndStop() {
 	b.Stop()
 }
 
-// Restart stops cleanly and opens the same directory again.
+// Restart stops cleanly and opens the same directory again. In virtual time, the name servers may answer first: a broker
+// that has never heard from them leaves new consumers its messages.
 func (b *Instance) Restart() *Instance {
 	b.T.Helper()
+	if b.Setup.Virtual && b.Setup.Namesrv != nil {
+		synctest.Wait()
+	}
 	b.HangUpAndStop()
 	s := b.Setup
 	s.Prepare = nil
