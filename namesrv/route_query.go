@@ -214,7 +214,7 @@ func (m *RouteInfoManager) systemTopics(network string) *body.TopicList {
 	return list
 }
 
-// Brokers is the number of registered addresses, Topics that of topics.
+// Brokers is the number of registered addresses.
 func (m *RouteInfoManager) Brokers() int {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
