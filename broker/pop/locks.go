@@ -1,6 +1,9 @@
 package pop
 
-import "skylark/codec"
+import (
+	"skylark/codec"
+	"skylark/internal/atomicmax"
+)
 
 // A queue is consumed in order either by a puller that has locked it, or by orderly pops. Each kind announces itself before
 // it looks for the other: a pop sets queue.ordering, and the lock table calls Delivering with its own lock.
@@ -32,14 +35,14 @@ func (s *Service) awaitsUnlock(q *queue) bool {
 // endOrder has the pops of either scope begin again at the group's offset. Called with q.mu.
 func (s *Service) endOrder(q *queue) {
 	if s.hasOrder(q.queueKey) {
-		q.endUnflushed.Store(true)
+		q.ends.Add(1)
 		s.beginAt(q, -1)
 		s.noteForeignCommit(q)            // a start follows no record from before beginAt
 		_ = s.endKeyed(s.table.Load(), q) // for an acting master, which records nothing
 	}
 }
 
-// HasOrder reports whether EndOrder has work to do. It does not wait.
+// HasOrder reports whether EndOrders has work to do. It does not wait.
 func (s *Service) HasOrder(q GroupQueue) bool {
 	k := queueKey{q.Topic, q.Group, q.QueueID}
 	return (s.acting.Load() || !s.o.Follower()) && (s.hasOrder(k) || s.isEndUnflushed(k))
@@ -47,23 +50,33 @@ func (s *Service) HasOrder(q GroupQueue) bool {
 
 func (s *Service) isEndUnflushed(k queueKey) bool {
 	q := s.peekQueue(k)
-	return q != nil && q.endUnflushed.Load()
+	return q != nil && q.flushedEnds.Load() < q.ends.Load()
 }
 
-// EndOrder follows the grant or renewal of a lock. The puller may be told once the log is durable up to the result.
+// EndOrders follows the grant or renewal of locks. The puller may be told once the log is durable up to the result.
 // It flushes the log whatever flushDiskType says: a lost ack only repeats a message, but a lost end revives the order.
-func (s *Service) EndOrder(of GroupQueue) codec.PhyOffset {
-	q := s.lockQueue(queueKey{of.Topic, of.Group, of.QueueID})
-	defer q.mu.Unlock()
-	if s.endOrder(q); !s.leads() {
-		q.endUnflushed.Store(false)
-		return 0
+func (s *Service) EndOrders(locked []GroupQueue) codec.PhyOffset {
+	ends := map[*queue]int64{}
+	for _, of := range locked {
+		if s.HasOrder(of) {
+			q := s.lockQueue(queueKey{of.Topic, of.Group, of.QueueID})
+			s.endOrder(q)
+			ends[q] = q.ends.Load()
+			q.mu.Unlock()
+		}
 	}
-	err := s.o.FlushLog()
-	if q.endUnflushed.Store(err != nil); err != nil { // consumers go on, and the next renewal tries again
-		s.o.Log.Warn("a power cut may revive an order that a lock has ended", "topic", q.topic, "group", q.group, "error", err)
+	var end codec.PhyOffset
+	if len(ends) > 0 && s.leads() {
+		end = codec.PhyOffset(s.lastRecord.Load())
+		if err := s.o.FlushLog(); err != nil { // consumers go on, and the next renewal tries again
+			s.o.Log.Warn("a power cut may revive an order that a lock has ended", "group", locked[0].Group, "error", err)
+			return end
+		}
 	}
-	return codec.PhyOffset(s.lastRecord.Load())
+	for q, n := range ends {
+		atomicmax.Raise(&q.flushedEnds, n)
+	}
+	return end
 }
 
 // beginServing lets requests in, and ends the orders of the queues that were locked before.

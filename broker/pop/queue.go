@@ -35,8 +35,8 @@ type queue struct {
 	ordering atomic.Bool
 	// wasLocked means that the order is older than a lock on an acting master, and must end before it is used.
 	wasLocked bool
-	// endUnflushed means that a lock has ended the order, and a power cut may still undo that.
-	endUnflushed atomic.Bool
+	// ends counts the orders that locks have ended. A power cut may still revive those beyond flushedEnds.
+	ends, flushedEnds atomic.Int64
 	// unordered means that no acks of orderly pops lie ahead, which spares other pops the order table.
 	unordered bool
 	// unnoted means that the offset has moved on from noted, and no record says so.

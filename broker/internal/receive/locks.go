@@ -66,10 +66,5 @@ func (svc *Service) EndOrders(group string, held []body.MessageQueue) (end codec
 		}
 	}
 	svc.listLocks(list)
-	for _, q := range list {
-		if svc.engine.HasOrder(q) {
-			end = svc.engine.EndOrder(q)
-		}
-	}
-	return end
+	return svc.engine.EndOrders(list)
 }

@@ -2,6 +2,8 @@ package pop_test
 
 import (
 	"fmt"
+	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -223,6 +225,33 @@ func TestEndOfAnOrderIsFlushedIfAPopFindsTheLockFirst(t *testing.T) {
 			expectOrdered(b, 32, "b1", "c1", "c2")
 		})
 	}
+}
+
+// A client locks all its queues in one request, and does not wait long for the answer.
+func TestLockOfManyQueuesFlushesTheLogOnce(t *testing.T) {
+	withOrderByKey(t, "", func(t *testing.T, b *Instance) {
+		b.CreateTopic("T", 8, 6)
+		var queues []body.MessageQueue
+		for id := range 8 {
+			b.SendN("T", id, 2)
+			queues = append(queues, b.Self.Queue("T", int32(id)))
+		}
+		got := b.PopOrdered("", 32)
+		require.Len(t, got, 16)
+		for _, m := range got {
+			b.Change(m, time.Millisecond)
+		}
+		Elapse(12 * time.Second) // in which all is saved
+		var flushes atomic.Int32
+		b.Setup.FS.(*vfs.MemFS).FailSyncs(func(name string) error {
+			if strings.HasPrefix(name, "/data/commitlog/") {
+				flushes.Add(1)
+			}
+			return nil
+		})
+		require.ElementsMatch(t, queues, b.Lock("g", "puller", queues...))
+		require.EqualValues(t, 1, flushes.Load())
+	})
 }
 
 // restartWithLock gives the puller a lock that no record tells of, as an earlier release or a power cut may leave it.
