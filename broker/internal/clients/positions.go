@@ -32,6 +32,7 @@ type position struct {
 	subscribes  bool              // it began without an offset, and did not pick the queue itself
 	firstPullAt int64             // ms
 	noOffset    bool              // its clustering group has none
+	pulled      bool              // see NotePulled
 	unchecked   codec.QueueOffset // see NoteUnchecked, or 0
 	hasNext     bool
 	next        codec.QueueOffset // from the last answer
@@ -121,6 +122,22 @@ func NoteNoOffset(c reactor.Conn, group, topic string, id int32) {
 		st.mayGrow = true
 		putBounded(st, st.positions, groupQueue{group, topic, id}).noOffset = true
 	})
+}
+
+// NotePulled records that the start of a clustering group without an offset has been checked on a connection.
+func NotePulled(c reactor.Conn, group, topic string, id int32) {
+	changeStarts(c, func(st *Starts) {
+		st.mayGrow = true
+		putBounded(st, st.positions, groupQueue{group, topic, id}).pulled = true
+	})
+}
+
+// Pulled reports whether NotePulled was called.
+func (st *Starts) Pulled(group, topic string, id int32) bool {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	p := st.positions[groupQueue{group, topic, id}]
+	return p != nil && p.pulled
 }
 
 // BeginsGroup reports, once, that a consumer has chosen a pull's offset because its clustering group has none. atEnd tells

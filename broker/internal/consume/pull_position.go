@@ -44,12 +44,12 @@ func (svc *Service) NoteEnd(from clients.Peer, topic string, id int32, end codec
 // if an answer is lost. commitStart returns false if it would have to wait.
 func (q *Pull) commitStart() bool {
 	starts, o, h, group, topic := q.starts(), &q.svc.o, &q.Header, q.group.Name, q.topic.Name
-	if starts == nil {
-		return true
-	}
 	id, at := q.position()
-	begins, atEnd := starts.BeginsGroup(group, topic, id, at)
-	if !begins || !q.longPoll || q.Mirror || h.Physical {
+	var begins, atEnd bool
+	if starts != nil {
+		begins, atEnd = starts.BeginsGroup(group, topic, id, at)
+	}
+	if !begins && !q.mayHaveAskedElsewhere(starts) || !q.longPoll || q.Mirror || h.Physical {
 		return true // only a running consumer counts
 	} else if s := q.static.queue; s != nil && !atEnd && q.static.segment() != s.Last() {
 		return true // an earlier segment holds no offsets
@@ -62,7 +62,7 @@ func (q *Pull) commitStart() bool {
 		clients.NoteNoOffset(q.Conn, group, topic, id) // for the next run of this pull
 		return false
 	}
-	if q.MayWait {
+	if clients.NotePulled(q.Conn, group, topic, id); q.MayWait {
 		queue := pop.GroupQueue{Topic: topic, Group: group, QueueID: h.QueueID}
 		if from, ok := o.OwedFrom(group, topic, h.QueueID); ok && from < h.QueueOffset &&
 			o.Resets.Assign(queue, from, nil, o.Consumers.Get(group)) == nil { // storeOffset logs that the table is full
@@ -73,6 +73,22 @@ func (q *Pull) commitStart() bool {
 		q.storeOffset(h.QueueOffset)
 	}
 	return true
+}
+
+// mayHaveAskedElsewhere reports whether a clustering push consumer that has consumed nothing pulls a queue for the first
+// time on its connection. It may have found the end on another one, for example before a failover. starts may be nil.
+func (q *Pull) mayHaveAskedElsewhere(starts *clients.Starts) bool {
+	h, group, topic := &q.Header, q.group.Name, q.topic.Name
+	if !q.longPoll || h.SysFlag&codec.PullFlagCommitOffset != 0 || q.isLite() || q.relayed() || q.static.queue != nil {
+		return false
+	}
+	members := q.svc.o.Consumers.Get(group)
+	if members == nil || members.Broadcasting() {
+		return false
+	} else if _, ok := q.svc.o.Offsets.Query(group, topic, h.QueueID); ok {
+		return false
+	}
+	return members.Pushes() && !members.BroadcastsOn(q.Conn) && (starts == nil || !starts.Pulled(group, topic, h.QueueID))
 }
 
 // placeLite answers a broadcasting lite pull consumer that has no position with the offset at which it must go on. It sends

@@ -101,3 +101,34 @@ func TestDeletedGroupIsNotLedBackToItsMembersSubscription(t *testing.T) {
 		})
 	}
 }
+
+// A client's route can change between its query for the end and its first pull, for example in a failover.
+func TestLateGroupIsLedBackOnlyByItsFirstPullOnAConnection(t *testing.T) {
+	for name, tc := range map[string]struct {
+		kind  body.ConsumeType
+		pulls []codec.QueueOffset
+		want  codec.QueueOffset // after the last pull
+	}{
+		"it has found the end elsewhere": {body.ConsumePassively, []codec.QueueOffset{5}, 2},
+		"it has not committed yet":       {body.ConsumePassively, []codec.QueueOffset{0, 5}, 5},
+		"a pull consumer's choice":       {body.ConsumeActively, []codec.QueueOffset{5}, 5},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withOldTopic(t, func(f *fleet) {
+				member, data := f.b.Dial(), Consumer(f, "new", 0, "T *")
+				data.ConsumeType = tc.kind
+				member.Beat("c", data)
+				f.b.SendN("T", 0, 3)
+				Elapse(20 * time.Second)
+				var next codec.QueueOffset
+				for _, at := range tc.pulls {
+					_, h := member.Pulled(member.Do(PullWith("new", "T", 0, at, func(h *codec.PullMessageHeader) {
+						h.SysFlag, h.SuspendTimeoutMillis = h.SysFlag|codec.PullFlagSuspend, 100
+					})))
+					next = h.NextBeginOffset
+				}
+				require.Equal(f, tc.want, next)
+			})
+		})
+	}
+}
