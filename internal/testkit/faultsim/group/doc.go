@@ -12,8 +12,8 @@
 //
 // Most seeds use haAckRule=majority, the others allAckInSyncStateSet. Each draws its own mix of SYNC_FLUSH, access control,
 // rate limits, the PROXY protocol, duplicate suppression, a tier, compaction, reserve.time, a limit of the log, key-value
-// queues, retirement, broadcasting, added queues, lite topics and changes of the kind of consumer. In most, the log rolls
-// and expires after each episode. Each has a few episodes, in which clients work while
+// queues, retirement, broadcasting, added queues, lite topics, new consumers and changes of the kind of consumer. In most,
+// the log rolls and expires after each episode. Each has a few episodes, in which clients work while
 //   - links are delayed, cut or reset, in one direction or both, on all ports or on one;
 //   - brokers and controllers are paused, stopped, killed, isolated or wiped, or lose their power;
 //   - the master hands over, or a controller is replaced;
@@ -41,6 +41,9 @@
 //   - Each member of a broadcasting group, which acts as Java's push consumer does, gets every message since its start.
 //     If the master knew it during a reset, it gets those from the new offset again, even if answers are lost.
 //   - Pulling, popping and broadcasting consumers that are stopped while their topic gets more queues miss nothing.
+//   - A new group that starts at the end gets every message since its first denial. If it takes its queue late, at a master
+//     to which it has stayed connected, it gets those since its first heartbeat.
+//   - The first broadcasting member of a clustering group gets the messages after the group's offset.
 //   - A group that changes between push, POP and lite pull consumers processes each message or makes it a dead letter, and
 //     its lag ends. A copy whose ack or commit was confirmed does not come again.
 //   - A lite topic has one holder and keeps its order, while members subscribe and leave. It expires only if the group has

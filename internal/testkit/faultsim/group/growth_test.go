@@ -60,17 +60,32 @@ func (g *grower) send() {
 // startBroadcaster starts a push consumer that has an offset in the first queue only.
 func (g *grower) startBroadcaster(master *machine) *session {
 	s := g.newSeededSession(g.observerMachine, "returning", g.credentials(), 0)
-	subscriptions, now := []*body.SubscriptionData{sure(body.NewSubscription(growingTopic, "*", "TAG"))}, time.Now().UnixMilli()
-	s.report = func() *body.ConsumerRunningInfo {
-		return &body.ConsumerRunningInfo{SubscriptionSet: subscriptions,
-			MQTable: map[body.MessageQueue]*body.ProcessQueueInfo{{Topic: growingTopic, BrokerName: brokerName}: {}},
-			Properties: map[string]string{body.RunningConsumeType: string(body.ConsumePassively),
-				body.RunningConsumerStartTimestamp: fmt.Sprint(now)}}
-	}
-	s.callAt(master, request(codec.ReqHeartBeat, nil, &body.HeartbeatData{ClientID: s.name,
-		ConsumerDataSet: []*body.ConsumerData{{GroupName: stoppedBroadcasts, MessageModel: body.Broadcasting,
-			ConsumeType: body.ConsumePassively, ConsumeFromWhere: body.FromLastOffset, SubscriptionDataSet: subscriptions}}}))
+	s.report = reportOf(growingTopic, 0)
+	s.callAt(master, pushHeartbeat(s.name, stoppedBroadcasts, body.Broadcasting, growingTopic))
 	return s
+}
+
+// reportOf describes a push consumer that starts now, and has an offset in a topic's first queue unless that is -1.
+func reportOf(topic string, stored int64) func() *body.ConsumerRunningInfo {
+	info := &body.ConsumerRunningInfo{SubscriptionSet: []*body.SubscriptionData{sure(body.NewSubscription(topic, "*", "TAG"))},
+		MQTable: map[body.MessageQueue]*body.ProcessQueueInfo{{Topic: topic, BrokerName: brokerName}: {CommitOffset: stored}},
+		Properties: map[string]string{body.RunningConsumeType: string(body.ConsumePassively),
+			body.RunningConsumerStartTimestamp: fmt.Sprint(time.Now().UnixMilli())}}
+	return func() *body.ConsumerRunningInfo { return info }
+}
+
+func pushHeartbeat(clientID, group string, model body.MessageModel, topic string) *codec.Command {
+	return request(codec.ReqHeartBeat, nil, &body.HeartbeatData{ClientID: clientID, ConsumerDataSet: []*body.ConsumerData{
+		{GroupName: group, MessageModel: model, ConsumeType: body.ConsumePassively, ConsumeFromWhere: body.FromLastOffset,
+			SubscriptionDataSet: []*body.SubscriptionData{sure(body.NewSubscription(topic, "*", "TAG"))}}}})
+}
+
+// longPoll is the pull of a running consumer, except that it hardly waits.
+func longPoll(group string, from slot) *codec.Command {
+	req := codec.NewRequest(codec.ReqPullMessage)
+	(&codec.PullMessageHeader{ConsumerGroup: []byte(group), Topic: []byte(from.topic), QueueID: from.queueID,
+		QueueOffset: from.offset, MaxMsgNums: 32, SysFlag: codec.PullFlagSuspend, SuspendTimeoutMillis: 1}).Encode(req)
+	return req
 }
 
 func offsetIn(answer *codec.Command) (at codec.QueueOffset) {
@@ -82,9 +97,7 @@ func offsetIn(answer *codec.Command) (at codec.QueueOffset) {
 func (g *grower) pullFromEnd(s *session, master *machine, group string, id int32) []delivery {
 	at := offsetIn(s.callAt(master, request(codec.ReqGetMaxOffset,
 		&codec.GetMaxOffsetRequestHeader{Topic: growingTopic, QueueID: id}, nil)))
-	req := codec.NewRequest(codec.ReqPullMessage)
-	(&codec.PullMessageHeader{ConsumerGroup: []byte(group), Topic: []byte(growingTopic), QueueID: id, QueueOffset: at,
-		MaxMsgNums: 32, SysFlag: codec.PullFlagSuspend, SuspendTimeoutMillis: 1}).Encode(req)
+	req := longPoll(group, slot{growingTopic, id, at})
 	if answer := g.pullListed(s, master, req); answer != nil && answer.Code == codec.RespPullRetryImmediately {
 		at = skipsTo(answer)
 	}

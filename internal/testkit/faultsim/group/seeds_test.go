@@ -31,6 +31,7 @@ type world struct {
 	switcher      *switcher
 	lite          *liteConsumer
 	deploy        *deploy
+	newcomers     *newcomers
 	locker        *locker
 	administrator *administrator
 	workloads     []workload
@@ -132,6 +133,10 @@ func (w *world) setUp() {
 		w.deploy = newDeploy(w.rig, master)
 		w.workloads = append(w.workloads, workload{w.deploy.session, w.deploy.step})
 	}
+	if w.arriving {
+		w.newcomers = newNewcomers(w.rig, master)
+		w.workloads = append(w.workloads, workload{w.newcomers.session, w.newcomers.step})
+	}
 	if w.has(guarded) {
 		w.must(master, putUser(codec.ReqAuthCreateUser, policyUser, "hush-reader"))
 	}
@@ -204,6 +209,9 @@ func (w *world) chooseFaults() func() {
 // episode lets the clients work during some faults, repairs everything and checks the ledger.
 func (w *world) episode(faults func()) {
 	defer w.stopClients()
+	if w.arriving {
+		w.newcomers.arrive(w.awaitService())
+	}
 	if w.limited {
 		w.setLimits(w.awaitService(), "3")
 	}
@@ -214,6 +222,9 @@ func (w *world) episode(faults func()) {
 	w.pass(w.upTo(500 * time.Millisecond))
 	if w.audit(w.repairAll()); w.t.Failed() {
 		w.t.FailNow()
+	}
+	if w.arriving {
+		w.newcomers.finish()
 	}
 }
 
