@@ -1,6 +1,7 @@
 package conn
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"sync"
@@ -110,15 +111,16 @@ func (c *Consumers) knowsSubscriptions(connID uint64) bool {
 // updateSubscriptions takes a member's heartbeat, and reports whether its topics came or went.
 func (c *Consumers) updateSubscriptions(connID uint64, list []*Subscription) (changed bool) {
 	before, last := *c.subs.Load(), c.own.byConn[connID]
-	subs, since := make(map[string]*Subscription, len(list)), make(map[string]int64, len(list))
+	known := cmp.Or(last, &member{})
+	subs := make(map[string]*Subscription, len(list))
 	for _, s := range list {
-		topic := s.Data.Topic
-		if subs[topic], since[topic] = s, c.clients[connID].LastUpdate; last != nil && last.subs[topic] != nil {
-			old := last.subs[topic]
-			since[topic] = last.since[topic]
-			if old.Data.SubVersion > s.Data.SubVersion || old.Data.SubVersion == s.Data.SubVersion && old.SameFilter(s) {
-				subs[topic] = old
-			}
+		subs[s.Data.Topic] = newer(known.subs[s.Data.Topic], s)
+	}
+	since := known.since
+	if !sameTopics(known.subs, subs) {
+		since = make(map[string]int64, len(subs))
+		for topic := range subs {
+			since[topic] = cmp.Or(known.since[topic], c.clients[connID].LastUpdate)
 		}
 	}
 	c.own.mu.Lock()
@@ -137,7 +139,22 @@ func (c *Consumers) updateSubscriptions(connID uint64, list []*Subscription) (ch
 	if last != nil {
 		before = last.subs
 	}
-	return !maps.EqualFunc(before, subs, func(_, _ *Subscription) bool { return true })
+	return !sameTopics(before, subs)
+}
+
+// newer returns s unless old, which may be nil, is the same or of a later version.
+func newer(old, s *Subscription) *Subscription {
+	switch {
+	case old == nil, old.Data.SubVersion < s.Data.SubVersion:
+		return s
+	case old.Data.SubVersion == s.Data.SubVersion && !old.SameFilter(s):
+		return s
+	}
+	return old
+}
+
+func sameTopics(a, b map[string]*Subscription) bool {
+	return maps.EqualFunc(a, b, func(_, _ *Subscription) bool { return true })
 }
 
 func (c *Consumers) forgetSubscriptions(connID uint64) {
