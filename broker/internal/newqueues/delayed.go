@@ -5,6 +5,7 @@ import (
 
 	"skylark/broker/internal/stale"
 	"skylark/internal/clock"
+	"skylark/internal/shared/access"
 )
 
 // A group may be kept from taking its queues when it starts. It must then begin where they ended at that time.
@@ -58,16 +59,21 @@ func (svc *Service) KeepDenials() {
 		case <-t.C():
 		case <-svc.o.Access.DenialNoted():
 		}
-		svc.storeDenials("")
-		pause := time.Second + time.Duration(len(svc.o.Access.Denials()))*pausePerDenial
+		pause := time.Second + time.Duration(svc.storeDenials(""))*pausePerDenial
 		clock.Sleep(svc.o.Clock, min(pause, time.Minute), nil, stop)
 	}
 }
 
-// storeDenials also drops those of a deleted group unless that is "".
-func (svc *Service) storeDenials(deleted string) {
-	if !svc.o.Self.IsSlave() {
-		svc.o.Stale.UpdateDenials(svc.o.Clock.Millis(), deleted, svc.o.Access.Denials)
-		svc.o.Stale.Save()
+// storeDenials also drops those of a deleted group unless that is "". It returns the number of recent ones.
+func (svc *Service) storeDenials(deleted string) (count int) {
+	if svc.o.Self.IsSlave() {
+		return 0
 	}
+	svc.o.Stale.UpdateDenials(svc.o.Clock.Millis(), deleted, func() []access.Denial {
+		recent := svc.o.Access.Denials()
+		count = len(recent)
+		return recent
+	})
+	svc.o.Stale.Save()
+	return count
 }
