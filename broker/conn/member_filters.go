@@ -21,7 +21,7 @@ type memberFilters struct {
 
 type member struct {
 	subs  map[string]*Subscription // by topic; never changed
-	since map[string]int64         // by topic, the time in ms of the first heartbeat that named it; needs Consumers.mu
+	since map[string]int64         // by topic, the time in ms of the first heartbeat that named it; never changed
 	// outdated means that a pull has named a subscription that no heartbeat has brought.
 	outdated atomic.Bool
 }
@@ -86,20 +86,6 @@ func (c *Consumers) SubscribedSince(topic string) (since int64) {
 		}
 	}
 	return since
-}
-
-// Resubscribe makes the members' subscriptions count from a time in ms. c may be nil.
-func (c *Consumers) Resubscribe(now int64) {
-	if c == nil {
-		return
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for _, m := range c.own.byConn {
-		for topic := range m.since {
-			m.since[topic] = now
-		}
-	}
 }
 
 // knowsSubscriptions needs c.mu, as do the functions below.

@@ -30,9 +30,8 @@ func (svc *Service) DeleteGroup(name string, withOffsets bool) (err error) {
 	}
 	defer svc.pushGroups()
 	if withOffsets {
-		svc.o.Consumers.Get(name).Resubscribe(svc.o.Clock.Millis()) // first, or a pop would begin at the old subscription
+		svc.o.NewQueues.Forget(name) // first, or a pop would begin at the old subscription
 		svc.o.Offsets.DeleteGroup(name)
-		svc.o.NewQueues.Forget(name)
 		if err := svc.o.Offsets.Save(); err != nil {
 			return refusal.Newf(codec.RespSystemError, "%v", err)
 		}

@@ -77,8 +77,11 @@ func (svc *Service) OwedFrom(group, name string, id int32) (at codec.QueueOffset
 	return at, true
 }
 
-// Forget is told that a group was deleted with its offsets.
+// Forget is told that a group is about to lose its offsets, because it was deleted.
 func (svc *Service) Forget(group string) {
+	if svc.hasMembers(group) {
+		svc.o.Stale.NoteGroupDeleted(group, svc.o.Clock.Millis())
+	}
 	svc.o.Access.ForgetDenials(group)
 	svc.o.Stale.ForgetOffsets(group)
 	svc.o.Stale.StopAwaiting(func(s stale.Subscriber) bool { return s.Group == group })

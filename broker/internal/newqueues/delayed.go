@@ -32,11 +32,16 @@ func (svc *Service) subscribedSince(s stale.Subscriber) int64 {
 		return 0
 	}
 	since := members.SubscribedSince(s.Topic)
+	if since != 0 {
+		since = max(since, svc.o.Stale.GroupDeletedAt(s.Group))
+	}
 	if age := svc.o.Clock.Millis() - since; age < startMillis || age >= newFor.Milliseconds() && !members.Pushes() {
 		return 0
 	}
 	return since
 }
+
+func (svc *Service) hasMembers(group string) bool { return svc.o.Consumers.Get(group) != nil }
 
 // deniedSince returns the time in ms of a subscriber's first denial, or 0. Each replica group has its own policies, so a
 // group may begin on the others while this one denies it.
@@ -74,6 +79,7 @@ func (svc *Service) storeDenials(deleted string) (count int) {
 		count = len(recent)
 		return recent
 	})
+	svc.o.Stale.ExpireDeletedGroups(svc.o.Clock.Millis(), svc.hasMembers)
 	svc.o.Stale.Save()
 	return count
 }

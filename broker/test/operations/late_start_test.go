@@ -132,3 +132,50 @@ func TestLateGroupIsLedBackOnlyByItsFirstPullOnAConnection(t *testing.T) {
 		})
 	}
 }
+
+func keepBeating(data *body.ConsumerData, left time.Duration, conns ...*Peer) {
+	for ; left > 0; left -= time.Minute {
+		Elapse(min(left, time.Minute))
+		for _, conn := range conns {
+			conn.Beat("c", data)
+		}
+	}
+}
+
+func TestPromotedSlaveDoesNotLeadADeletedGroupBack(t *testing.T) {
+	withOldQuorum(t, func(f *fleet, m *staticModel) {
+		data, conns := Consumer(f, "G", 1, "T *"), []*Peer{}
+		for _, replica := range m.replicas[0] {
+			conns = append(conns, replica.Dial())
+		}
+		keepBeating(data, time.Second, conns...)
+		f.b.SendN("T", 0, 3)
+		f.b.Commit("G", "T", 0, 5)
+		keepBeating(data, time.Minute, conns...)
+		f.b.MustCall(codec.ReqDeleteSubscriptionGroup,
+			&codec.DeleteSubscriptionGroupRequestHeader{GroupName: "G", CleanOffset: true}, nil)
+		keepBeating(data, time.Second, conns...)
+		m.failOver(0, func() {})
+		f.b = m.c.A
+		Elapse(20 * time.Second)
+		require.NotNil(f, f.b.Clients.Consumers().Get("G"), "the member has stayed")
+		require.Empty(f, beginPulling(f, "G", 0, true))
+	})
+}
+
+func TestDeletionOfAGroupIsKeptWhileItHasMembers(t *testing.T) {
+	withOldTopic(t, func(f *fleet) {
+		data, member := Consumer(f, "G", 1, "T *"), f.b.Dial()
+		member.Beat("c", data)
+		f.b.SendN("T", 0, 3)
+		Elapse(time.Second)
+		f.b.MustCall(codec.ReqDeleteSubscriptionGroup,
+			&codec.DeleteSubscriptionGroupRequestHeader{GroupName: "G", CleanOffset: true}, nil)
+		keepBeating(data, 65*time.Minute, member)
+		require.Empty(f, beginPulling(f, "G", 0, true))
+		require.NotZero(f, f.b.Stale.GroupDeletedAt("G"))
+		member.Close()
+		Elapse(2 * time.Minute)
+		require.Zero(f, f.b.Stale.GroupDeletedAt("G"))
+	})
+}
