@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"skylark/codec/body"
+	"skylark/internal/chans"
 	"skylark/internal/clock"
 	"skylark/internal/cowtable"
 	"skylark/reactor"
@@ -71,7 +72,8 @@ type ConsumerManager struct {
 	on      Events
 	groups  cowtable.Table[Consumers]
 
-	requested requested
+	requested  requested
+	subscribed chan struct{}
 
 	mu      sync.Mutex          // membership
 	conns   map[uint64][]string // connection → its groups
@@ -82,8 +84,12 @@ type ConsumerManager struct {
 
 // NewConsumerManager makes an empty manager; a client is Expired after expired without heartbeat.
 func NewConsumerManager(ck clock.Clock, log *slog.Logger, expired time.Duration, on Events) *ConsumerManager {
-	return &ConsumerManager{clock: ck, log: log, expired: expired, conns: map[uint64][]string{}, on: on}
+	return &ConsumerManager{clock: ck, log: log, expired: expired, conns: map[uint64][]string{}, on: on,
+		subscribed: make(chan struct{}, 1)}
 }
+
+// Subscribed signals, to one receiver, that the topics of some member have changed.
+func (m *ConsumerManager) Subscribed() <-chan struct{} { return m.subscribed }
 
 // Lookup finds a group with members, nil when there is none. No lock, no allocation.
 func (m *ConsumerManager) Lookup(group []byte) *Consumers { return m.groups.GetBytes(group) }
@@ -152,6 +158,9 @@ func (m *ConsumerManager) Register(r Registration, notify bool) (resend bool, er
 		m.checkTwins(c, cl)
 	}
 	m.requested.noteHeartbeat(r.Group, own)
+	if topics {
+		chans.Notify(m.subscribed)
+	}
 	if tell {
 		m.on.Changed(r.Group, conns)
 	}

@@ -1,9 +1,11 @@
 package newqueues
 
 import (
+	"slices"
 	"time"
 
 	"skylark/broker/internal/stale"
+	"skylark/internal/chans"
 	"skylark/internal/clock"
 	"skylark/internal/shared/access"
 )
@@ -14,46 +16,88 @@ import (
 // would cost every new group on a busy topic a reset, after which clients pause for up to 30 s.
 const startMillis = 3000
 
-// delayedSince returns the time in ms since which a subscriber has been trying to begin, or 0. It does not wait.
+// delayedSince returns the time in ms since which a subscriber has been trying to begin, or 0. Each replica group has its
+// own policies, so a group may begin on the others while this one denies it. delayedSince does not wait.
 func (svc *Service) delayedSince(s stale.Subscriber) int64 {
-	since := clock.Earlier(svc.deniedSince(s), svc.subscribedSince(s))
+	stored := svc.o.Stale.Denials(s)
+	since := svc.o.Access.DeniedSince(s.Group, s.Topic, stored)
+	if d, counts := svc.subscription(s); counts {
+		if svc.isLate(d) {
+			since = clock.Earlier(since, d.Began)
+		}
+		if i := slices.IndexFunc(stored, func(d access.Denial) bool { return d.User == stale.NoUser }); i >= 0 {
+			since = clock.Earlier(since, stored[i].Began)
+		}
+	}
 	if since == 0 || !svc.isOrdinary(s.Topic) {
 		return 0
 	}
 	return since
 }
 
-// subscribedSince returns the time in ms of a subscription if that is older than startMillis, or 0. A client takes no queue
-// at all in a rebalance that any broker denies or leaves unanswered. The application of a pull consumer that has long been
-// connected may have chosen the end itself.
-func (svc *Service) subscribedSince(s stale.Subscriber) int64 {
-	members := svc.o.Consumers.Get(s.Group)
+// subscription describes a group's connected clustering members as a denial, which has no Began if there are none. A client
+// takes no queue at all in a rebalance that any broker denies or leaves unanswered. counts is false for a pull consumer that
+// has long been connected, whose application may have chosen the end itself.
+func (svc *Service) subscription(s stale.Subscriber) (d access.Denial, counts bool) {
+	members, now := svc.o.Consumers.Get(s.Group), svc.o.Clock.Millis()
 	if members == nil {
-		return 0
+		return d, true
 	}
 	since := members.SubscribedSince(s.Topic)
-	if since != 0 {
-		since = max(since, svc.o.Stale.GroupDeletedAt(s.Group))
+	if since == 0 {
+		return d, true
 	}
-	if age := svc.o.Clock.Millis() - since; age < startMillis || age >= newFor.Milliseconds() && !members.Pushes() {
-		return 0
+	since = max(since, svc.o.Stale.GroupDeletedAt(s.Group))
+	d = access.Denial{Group: s.Group, Topic: s.Topic, User: stale.NoUser, Began: since, Last: since}
+	if members.Pushes() {
+		d.Last = now
 	}
-	return since
+	return d, now-d.Last < access.DeniedFor.Milliseconds()
+}
+
+func (svc *Service) isLate(subscription access.Denial) bool {
+	return subscription.Began != 0 && svc.o.Clock.Millis()-subscription.Began >= startMillis
 }
 
 func (svc *Service) hasMembers(group string) bool { return svc.o.Consumers.Get(group) != nil }
 
-// deniedSince returns the time in ms of a subscriber's first denial, or 0. Each replica group has its own policies, so a
-// group may begin on the others while this one denies it.
-func (svc *Service) deniedSince(s stale.Subscriber) int64 {
-	return svc.o.Access.DeniedSince(s.Group, s.Topic, svc.o.Stale.Denials(s))
+// hasBegun reports whether a group has an offset in each readable queue of a topic, or has pulled it: some never commit.
+func (svc *Service) hasBegun(s stale.Subscriber) bool {
+	t := svc.o.Topics.Get(s.Topic)
+	return t == nil || !slices.ContainsFunc(Range(0, t.Config.ReadQueueNums), func(id int32) bool {
+		_, committed := svc.o.Offsets.Query(s.Group, s.Topic, id)
+		_, pulled := svc.o.Offsets.QueryPull(s.Group, s.Topic, id)
+		return !committed && !pulled
+	})
+}
+
+// lateSubscriptions lists those that have yet to be begun. soon says that a further one is about to be late.
+func (svc *Service) lateSubscriptions() (list []access.Denial, soon bool) {
+	for _, group := range svc.o.Consumers.Groups() {
+		members := svc.o.Consumers.Get(group)
+		if members == nil {
+			continue
+		}
+		for name := range members.Subscriptions() {
+			s := stale.Subscriber{Group: group, Topic: name}
+			if !svc.isOrdinary(name) || svc.hasBegun(s) {
+				continue
+			}
+			if d, counts := svc.subscription(s); !svc.isLate(d) {
+				soon = soon || d.Began != 0
+			} else if counts {
+				list = append(list, d)
+			}
+		}
+	}
+	return list, soon
 }
 
 // pausePerDenial keeps a user without rights from having a large table rewritten every second.
 const pausePerDenial = 15 * time.Millisecond
 
-// KeepDenials stores the denials for the next master until the broker stops: at once, but with a pause of a second to a
-// minute. Each minute it drops the expired ones, and stores those that this replica has noted as a slave.
+// KeepDenials stores the denials and the late subscriptions until the broker stops: at once, but with a pause of a second to
+// a minute. Each minute it drops those that have ended, and stores those that this replica has noted as a slave.
 func (svc *Service) KeepDenials() {
 	t, stop := svc.o.Clock.NewTicker(time.Minute), svc.o.Tasks.Stopping()
 	defer t.Stop()
@@ -63,6 +107,8 @@ func (svc *Service) KeepDenials() {
 			running = false
 		case <-t.C():
 		case <-svc.o.Access.DenialNoted():
+		case <-svc.o.Consumers.Subscribed():
+		case <-svc.storeAgain:
 		}
 		pause := time.Second + time.Duration(svc.storeDenials(""))*pausePerDenial
 		clock.Sleep(svc.o.Clock, min(pause, time.Minute), nil, stop)
@@ -74,8 +120,15 @@ func (svc *Service) storeDenials(deleted string) (count int) {
 	if svc.o.Self.IsSlave() {
 		return 0
 	}
-	svc.o.Stale.UpdateDenials(svc.o.Clock.Millis(), deleted, func() []access.Denial {
-		recent := svc.o.Access.Denials()
+	over := func(s stale.Subscriber, user string) bool {
+		return s.Group == deleted || user == stale.NoUser && svc.hasBegun(s)
+	}
+	svc.o.Stale.UpdateDenials(svc.o.Clock.Millis(), over, func() []access.Denial {
+		late, soon := svc.lateSubscriptions()
+		if soon {
+			chans.Notify(svc.storeAgain)
+		}
+		recent := append(svc.o.Access.Denials(), late...)
 		count = len(recent)
 		return recent
 	})

@@ -66,6 +66,7 @@ type Options struct {
 type Service struct {
 	o            Options
 	wake, recall chan struct{}
+	storeAgain   chan struct{} // for KeepDenials
 
 	unanswered atomic.Pointer[unanswered] // never nil
 	// began is when this replica became the master, in ms. It is 0 once the master has put its first questions and knows which
@@ -90,7 +91,8 @@ type Service struct {
 // New returns a Service, which does nothing until Run.
 func New(o Options) *Service {
 	svc := &Service{o: o, wake: make(chan struct{}, 1), changed: map[string]bool{}, open: map[string][]string{},
-		peers: map[string]*peer{}, answered: map[string]bool{}, came: map[string]int64{}, recall: make(chan struct{}, 1)}
+		peers: map[string]*peer{}, answered: map[string]bool{}, came: map[string]int64{}, recall: make(chan struct{}, 1),
+		storeAgain: make(chan struct{}, 1)}
 	svc.unanswered.Store(new(unanswered))
 	svc.began.Store(o.Clock.Millis())
 	return svc

@@ -10,12 +10,16 @@ import (
 )
 
 // A group that this replica group has denied is awaited too. Users without rights cause these entries, so they have their
-// own bounds, expire, and are no part of Owed, for which drains wait.
+// own bounds, expire, and are no part of Owed, for which drains wait. A group that has subscribed here and takes no queue,
+// as when another replica group denies it, has a denial of NoUser.
 const (
 	deniedPrefix = broadcasters + "-denied "
 	// renewMillis is how far the stored time of a user's last denial may lag, so that retries write next to nothing.
 	renewMillis = int64(10 * time.Minute / time.Millisecond)
 )
+
+// NoUser is the user of a denial that stands for a subscription. All of these share the bound of one user.
+const NoUser = ""
 
 func (s Subscriber) deniedName() string { return deniedPrefix + s.Group + " " + s.Topic }
 
@@ -27,16 +31,17 @@ func (t *Table) Denials(s Subscriber) []access.Denial {
 	return nil
 }
 
-// UpdateDenials drops the denials that have expired at a time in ms, and those of a deleted group unless that is "". It adds
-// the recent ones that fit, which it reads under its lock so that none of a deleted group returns.
-func (t *Table) UpdateDenials(now int64, deleted string, recent func() []access.Denial) {
+// UpdateDenials drops the denials that have expired at a time in ms, and those that are over. It adds the recent ones that
+// fit, which it reads under its lock so that none of a deleted group returns.
+func (t *Table) UpdateDenials(now int64, over func(s Subscriber, user string) bool, recent func() []access.Denial) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	next, users, count := map[string][]access.Denial{}, map[string]int{}, 0
 	for name, entry := range t.topics.All() {
 		for _, d := range entry.d.Denials {
 			kept := next[name]
-			if now-d.Last <= access.DeniedFor.Milliseconds()+renewMillis && !strings.HasPrefix(name, deniedPrefix+deleted+" ") {
+			group, topic, _ := strings.Cut(strings.TrimPrefix(name, deniedPrefix), " ")
+			if now-d.Last <= access.DeniedFor.Milliseconds()+renewMillis && !over(Subscriber{group, topic}, d.User) {
 				kept, users[d.User], count = append(kept, d), users[d.User]+1, count+1
 			}
 			next[name] = kept

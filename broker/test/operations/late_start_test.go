@@ -1,12 +1,15 @@
 package operations_test
 
 import (
+	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	. "skylark/broker/internal/brokertest"
+	"skylark/broker/internal/stale"
 	"skylark/codec"
 	"skylark/codec/body"
 )
@@ -177,5 +180,105 @@ func TestDeletionOfAGroupIsKeptWhileItHasMembers(t *testing.T) {
 		member.Close()
 		Elapse(2 * time.Minute)
 		require.Zero(f, f.b.Stale.GroupDeletedAt("G"))
+	})
+}
+
+// subscribe connects a member of a group to f.b for some time, in which it takes no queue.
+func subscribe(f *fleet, data *body.ConsumerData, stays time.Duration) *Peer {
+	member := f.b.Dial()
+	member.Beat("c", data)
+	keepBeating(data, stays, member)
+	return member
+}
+
+// storedGroups lists the groups whose attempts to begin T are stored.
+func storedGroups(b *Instance, groups ...string) []string {
+	return slices.DeleteFunc(groups, func(group string) bool {
+		return b.Stale.Denials(stale.Subscriber{Group: group, Topic: "T"}) == nil
+	})
+}
+
+func TestLateGroupMissesNothingAtANewMaster(t *testing.T) {
+	eachNewMaster(t, func(f *fleet, replace func()) {
+		member := f.b.Dial()
+		member.Beat("c", Consumer(f, "pulls", 1, "T *"), Consumer(f, "deleted", 1, "T *"))
+		f.b.SendN("T", 0, 3)
+		Elapse(5 * time.Second)
+		member.Close()
+		synctest.Wait()
+		f.b.MustCall(codec.ReqDeleteSubscriptionGroup,
+			&codec.DeleteSubscriptionGroupRequestHeader{GroupName: "deleted", CleanOffset: true}, nil)
+		replace()
+		subscribe(f, Consumer(f, "pulls", 2, "T *"), 5*time.Second).Close()
+		replace()
+		require.Equal(f, []string{"m0", "m1", "m2"}, beginPulling(f, "pulls", 0, true))
+		require.Empty(f, beginPulling(f, "deleted", 0, true))
+	})
+}
+
+func TestLateGroupPopsWhatWasSentBeforeARestart(t *testing.T) {
+	withOldTopic(t, func(f *fleet) {
+		subscribe(f, Consumer(f, "new", 1, "T *"), 5*time.Second).Close()
+		f.b.SendN("T", 0, 3)
+		f.b = f.b.Kill()
+		Elapse(time.Minute)
+		require.Equal(f, []string{"m0", "m1", "m2"}, beginPopping(f, "new", 0))
+	})
+}
+
+func TestLateGroupMissesNothingAfterItsMembersRestart(t *testing.T) {
+	sent := []string{"m0", "m1", "m2"}
+	for name, tc := range map[string]struct {
+		kind        body.ConsumeType
+		model       body.MessageModel
+		stays, away time.Duration
+		want        []string
+	}{
+		"at once":                  {body.ConsumePassively, body.Clustering, 5 * time.Second, 0, sent},
+		"after a long wait":        {body.ConsumePassively, body.Clustering, 75 * time.Minute, 59 * time.Minute, sent},
+		"a pull consumer":          {body.ConsumeActively, body.Clustering, 5 * time.Second, 59 * time.Minute, sent},
+		"it has given up":          {body.ConsumePassively, body.Clustering, time.Minute, 72 * time.Minute, nil},
+		"it has only looked in":    {body.ConsumePassively, body.Clustering, 2 * time.Second, time.Minute, nil},
+		"the member broadcasts":    {body.ConsumePassively, body.Broadcasting, time.Minute, 0, nil},
+		"a pull consumer's choice": {body.ConsumeActively, body.Clustering, 72 * time.Minute, 0, nil},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withOldTopic(t, func(f *fleet) {
+				data := Consumer(f, "new", 1, "T *")
+				data.ConsumeType, data.MessageModel = tc.kind, tc.model
+				member := subscribe(f, data, 0)
+				f.b.SendN("T", 0, 3)
+				keepBeating(data, tc.stays, member)
+				member.Close()
+				Elapse(tc.away)
+				require.Empty(f, f.b.Stale.OwedTopics("new"), "no drain waits for it")
+				subscribe(f, Consumer(f, "new", 2, "T *"), time.Second)
+				require.Equal(f, tc.want, beginPulling(f, "new", 0, true))
+			})
+		})
+	}
+}
+
+func TestSubscriptionIsStoredOnlyUntilEveryQueueIsBegun(t *testing.T) {
+	withOldTopic(t, func(f *fleet) {
+		begin := map[string]func(group string, id int32){
+			"end": func(group string, id int32) { beginPulling(f, group, id, true) },
+			"pop": func(group string, id int32) { beginPopping(f, group, id) },
+			// Like a consumer from a timestamp, it leaves no offset.
+			"no-commit": func(group string, id int32) { beginPulling(f, group, id, false) },
+		}
+		for name, begin := range begin {
+			healthy, late := "healthy-"+name, "late-"+name
+			f.b.Dial().Beat("c", Consumer(f, healthy, 1, "T *"), Consumer(f, late, 1, "T *"))
+			Elapse(time.Second)
+			begin(healthy, 0)
+			begin(healthy, 1)
+			begin(late, 0)
+			Elapse(5 * time.Second)
+			require.Equal(f, []string{late}, storedGroups(f.b, healthy, late))
+			begin(late, 1)
+			Elapse(time.Minute + time.Second)
+			require.Empty(f, storedGroups(f.b, healthy, late))
+		}
 	})
 }

@@ -181,12 +181,14 @@ type Denial struct {
 // DenialNoted signals, to one receiver, that Denials may have more.
 func (s *Service) DenialNoted() <-chan struct{} { return s.denied.noted }
 
-// Denials lists the attempts that have named a topic and a valid group.
+// Denials lists the attempts that have a user, a topic and a valid group.
 func (s *Service) Denials() (list []Denial) {
 	for who, a := range s.denied.all {
 		list = append(list, Denial{who.group, who.topic, a.caller.name, a.caller.addr, a.began, a.last})
 	}
-	return slices.DeleteFunc(list, func(d Denial) bool { return d.Topic == "" || codec.ValidateGroup(d.Group) != nil })
+	return slices.DeleteFunc(list, func(d Denial) bool {
+		return d.User == "" || d.Topic == "" || codec.ValidateGroup(d.Group) != nil
+	})
 }
 
 // DeniedSince returns the time in ms at which a clustering consumer was first kept from beginning a topic, or 0. What only
