@@ -23,7 +23,7 @@ func (svc *Service) noteBroadcastStart(cl conn.Client, cd *body.ConsumerData) {
 	}
 	ExpectBroadcast(cl.Conn)
 	st, ok := cl.Conn.Context().(*Session)
-	if !ok || !startsAtEnd(cd.ConsumeFromWhere) {
+	if !ok || !StartsAtEnd(cd.ConsumeFromWhere) {
 		return
 	}
 	added := st.broadcasts(cd.GroupName)
@@ -118,7 +118,7 @@ func (svc *Service) subscriptionsOf(reg *conn.Registration) []*conn.Subscription
 // take its queues only 20 s after its heartbeat. In the inherited topics, it starts at its group's offsets.
 // keepStarts reports whether the table of starts may have changed.
 func (svc *Service) keepStarts(reg *conn.Registration, added, inherited []string) (changed bool) {
-	maySkip := startsAtEnd(reg.From) || reg.From == body.FromTimestamp && reg.Type == body.ConsumePassively
+	maySkip := StartsAtEnd(reg.From) || reg.From == body.FromTimestamp && reg.Type == body.ConsumePassively
 	if !maySkip || len(reg.Client.ID) > stale.MaxClientIDBytes || svc.o.OweTopic == nil {
 		return false
 	}
@@ -162,6 +162,7 @@ func (svc *Service) isClosed(group string, t *topic.Topic) bool {
 		t.Config.Perm&codec.PermRead == 0 || svc.o.Config.Broker().BrokerPermission&codec.PermRead == 0
 }
 
-func startsAtEnd(from body.ConsumeFromWhere) bool {
+// StartsAtEnd reports whether a consumer without an offset begins at the end of a queue.
+func StartsAtEnd(from body.ConsumeFromWhere) bool {
 	return from == body.FromLastOffset || from == body.FromLastOffsetMinWhenBoot || from == body.FromMaxOffset
 }

@@ -77,9 +77,11 @@ func (q *Pull) commitStart() bool {
 
 // mayHaveAskedElsewhere reports whether a clustering push consumer that has consumed nothing pulls a queue for the first
 // time on its connection. It may have found the end on another one, for example before a failover. starts may be nil.
+// A consumer that began earlier than the end, or in another segment, may hold messages that a reset would make it drop.
 func (q *Pull) mayHaveAskedElsewhere(starts *clients.Starts) bool {
 	h, group, topic := &q.Header, q.group.Name, q.topic.Name
-	if !q.longPoll || h.SysFlag&codec.PullFlagCommitOffset != 0 || q.isLite() || q.relayed() || q.static.queue != nil {
+	if s := q.static.queue; !q.longPoll || h.SysFlag&codec.PullFlagCommitOffset != 0 || q.isLite() || q.relayed() ||
+		s != nil && len(s.Segments) > 1 {
 		return false
 	}
 	members := q.svc.o.Consumers.Get(group)
@@ -88,7 +90,10 @@ func (q *Pull) mayHaveAskedElsewhere(starts *clients.Starts) bool {
 	} else if _, ok := q.svc.o.Offsets.Query(group, topic, h.QueueID); ok {
 		return false
 	}
-	return members.Pushes() && !members.BroadcastsOn(q.Conn) && (starts == nil || !starts.Pulled(group, topic, h.QueueID))
+	_, from := members.Type()
+	id, _ := q.position()
+	return clients.StartsAtEnd(from) && members.Pushes() && !members.BroadcastsOn(q.Conn) &&
+		(starts == nil || !starts.Pulled(group, topic, id))
 }
 
 // placeLite answers a broadcasting lite pull consumer that has no position with the offset at which it must go on. It sends

@@ -109,17 +109,21 @@ func TestDeletedGroupIsNotLedBackToItsMembersSubscription(t *testing.T) {
 func TestLateGroupIsLedBackOnlyByItsFirstPullOnAConnection(t *testing.T) {
 	for name, tc := range map[string]struct {
 		kind  body.ConsumeType
+		from  body.ConsumeFromWhere
 		pulls []codec.QueueOffset
 		want  codec.QueueOffset // after the last pull
 	}{
-		"it has found the end elsewhere": {body.ConsumePassively, []codec.QueueOffset{5}, 2},
-		"it has not committed yet":       {body.ConsumePassively, []codec.QueueOffset{0, 5}, 5},
-		"a pull consumer's choice":       {body.ConsumeActively, []codec.QueueOffset{5}, 5},
+		"it has found the end elsewhere": {body.ConsumePassively, body.FromLastOffset, []codec.QueueOffset{5}, 2},
+		"it has not committed yet":       {body.ConsumePassively, body.FromLastOffset, []codec.QueueOffset{0, 5}, 5},
+		"a pull consumer's choice":       {body.ConsumeActively, body.FromLastOffset, []codec.QueueOffset{5}, 5},
+		// A reset would make these drop the earlier messages that they have pulled and not yet consumed.
+		"it began at the first message": {body.ConsumePassively, body.FromFirstOffset, []codec.QueueOffset{5}, 5},
+		"it began at a time":            {body.ConsumePassively, body.FromTimestamp, []codec.QueueOffset{5}, 5},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withOldTopic(t, func(f *fleet) {
 				member, data := f.b.Dial(), Consumer(f, "new", 0, "T *")
-				data.ConsumeType = tc.kind
+				data.ConsumeType, data.ConsumeFromWhere = tc.kind, tc.from
 				member.Beat("c", data)
 				f.b.SendN("T", 0, 3)
 				Elapse(20 * time.Second)
@@ -134,6 +138,24 @@ func TestLateGroupIsLedBackOnlyByItsFirstPullOnAConnection(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestLateGroupThatFoundTheEndOfAStaticQueueElsewhereIsLedBack(t *testing.T) {
+	twoBrokers(t, "", func(f *fleet) {
+		Permitted(f, f.a.Do(StaticRequest(t, "T", 1, 2, func(_ *codec.CreateTopicRequestHeader, d *body.TopicQueueMappingDetail) {
+			d.HostedQueues[0], d.HostedQueues[1] = d.HostedQueues[1], d.HostedQueues[0]
+		})))
+		f.a.MustSend("T", 0, "", "old")
+		f.later()
+		member := f.a.Dial()
+		member.Beat("c", Consumer(f, "new", 0, "T *"))
+		f.a.MustSend("T", 0, "", "owed")
+		Elapse(20 * time.Second)
+		_, h := member.Pulled(member.Do(PullWith("new", "T", 0, 2, func(h *codec.PullMessageHeader) {
+			h.SysFlag, h.SuspendTimeoutMillis = h.SysFlag|codec.PullFlagSuspend, 100
+		})))
+		require.EqualValues(f, 1, h.NextBeginOffset)
+	})
 }
 
 func keepBeating(data *body.ConsumerData, left time.Duration, conns ...*Peer) {
