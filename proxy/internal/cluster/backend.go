@@ -255,20 +255,15 @@ func (b *Backend) invoke(ctx context.Context, c *backend.Call, broker string, re
 	return b.call(ctx, b.shared[int(c.Remote.Port()/2)%len(b.shared)], c, broker, req)
 }
 
-// poll outlasts ctx while other polls keep its link open. The broker may then still respond with messages, which the caller
-// must release.
 func (b *Backend) poll(ctx context.Context, c *backend.Call, broker string, req *codec.Command, limit time.Duration) (
 	*codec.Command, error) {
-	key := pollKey{c.Remote, broker}
-	link := b.polls.acquire(key)
-	limited, cancel := context.WithTimeout(link.open, limit)
-	defer cancel()
-	stop := context.AfterFunc(ctx, func() { b.polls.release(key, link, true) })
-	resp, err := b.call(limited, link.client, c, broker, req)
-	if stop() {
-		b.polls.release(key, link, err != nil)
-	}
-	return resp, err
+	return b.polls.poll(ctx, pollKey{c.Remote, broker}, limit,
+		func(ctx context.Context, via *client.Client) (*client.Conn, error) {
+			return b.cluster.Connect(ctx, via, broker)
+		},
+		func(ctx context.Context, conn *client.Conn) (*codec.Command, error) {
+			return b.callOn(ctx, conn, c, broker, req)
+		})
 }
 
 // call never repeats a request: the broker may have carried it out, and only the client knows whether to try again.
@@ -281,6 +276,11 @@ func (b *Backend) call(ctx context.Context, via *client.Client, c *backend.Call,
 	if err != nil {
 		return nil, err
 	}
+	return b.callOn(ctx, conn, c, broker, req)
+}
+
+func (b *Backend) callOn(ctx context.Context, conn *client.Conn, c *backend.Call, broker string, req *codec.Command) (
+	*codec.Command, error) {
 	if protocol.Is(req.Code, protocol.Hides) && b.cluster.IsFormerName(broker) {
 		return nil, backend.Errorf(codec.RespBrokerNotExist, "the queues of %s have moved to a broker of another name", broker)
 	}

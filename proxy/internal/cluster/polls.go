@@ -2,16 +2,21 @@ package cluster
 
 import (
 	"context"
+	"net"
 	"net/netip"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"skylark/client"
+	"skylark/codec"
 )
 
 const (
 	pollLinkIdleTime = 10 * time.Second
 	pollBufferBytes  = 4 << 10
+	// withdrawTime bounds the wait for a broker to close its side of a link.
+	withdrawTime = time.Second
 )
 
 type pollKey struct {
@@ -22,7 +27,9 @@ type pollKey struct {
 // pollLink carries the long polls of one client connection to one broker.
 type pollLink struct {
 	client    *client.Client
-	open      context.Context // ends when the link is closed
+	conn      atomic.Pointer[client.Conn] // of the latest poll
+	calls     sync.WaitGroup              // the polls that have not returned, abandoned or not
+	open      context.Context             // ends when the link is closed
 	cancel    context.CancelFunc
 	active    int
 	abandoned bool // the broker may hold a poll that nobody waits for
@@ -32,6 +39,25 @@ type pollLink struct {
 func (l *pollLink) close() {
 	l.cancel()
 	_ = l.client.Close() // never fails
+}
+
+// withdraw closes the link, but first only for writing. The broker then drops its polls and releases the messages that it
+// has not written yet, while the responses that it has written still arrive.
+func (l *pollLink) withdraw() {
+	defer l.close()
+	if conn := l.conn.Load(); conn != nil && closeWrite(conn.NetConn()) {
+		defer time.AfterFunc(withdrawTime, l.cancel).Stop()
+		l.calls.Wait()
+	}
+}
+
+// closeWrite goes beneath TLS, whose own notice can wait for the peer.
+func closeWrite(nc net.Conn) bool {
+	if secure, ok := nc.(interface{ NetConn() net.Conn }); ok {
+		nc = secure.NetConn()
+	}
+	half, ok := nc.(interface{ CloseWrite() error })
+	return ok && half.CloseWrite() == nil
 }
 
 // pollLinks closes a link once it carries only abandoned polls. Otherwise the broker would give them messages, which
@@ -47,6 +73,30 @@ func newPollLinks(o client.Options) *pollLinks {
 	return &pollLinks{options: o, links: map[pollKey]*pollLink{}}
 }
 
+// poll outlasts ctx while other polls keep its link open, and until the link is withdrawn. The broker may then still respond
+// with messages, which the caller must deliver or release.
+func (p *pollLinks) poll(ctx context.Context, key pollKey, limit time.Duration,
+	connect func(context.Context, *client.Client) (*client.Conn, error),
+	call func(context.Context, *client.Conn) (*codec.Command, error)) (resp *codec.Command, err error) {
+	link := p.acquire(key)
+	defer link.calls.Done()
+	limited, cancel := context.WithTimeout(link.open, limit)
+	defer cancel()
+	stop := context.AfterFunc(ctx, func() { p.release(key, link, true) })
+	conn, err := connect(limited, link.client)
+	if err == nil {
+		link.conn.Store(conn)
+		err = ctx.Err() // the withdrawal may have missed this connection
+	}
+	if err == nil {
+		resp, err = call(limited, conn)
+	}
+	if stop() {
+		p.release(key, link, err != nil)
+	}
+	return resp, err
+}
+
 func (p *pollLinks) acquire(key pollKey) *pollLink {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -57,6 +107,7 @@ func (p *pollLinks) acquire(key pollKey) *pollLink {
 		p.links[key] = link
 	}
 	link.active++
+	link.calls.Add(1)
 	return link
 }
 
@@ -70,7 +121,7 @@ func (p *pollLinks) release(key pollKey, link *pollLink, abandoned bool) {
 	}
 	p.mu.Unlock()
 	if done {
-		link.close()
+		go link.withdraw()
 	}
 }
 
