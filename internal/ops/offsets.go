@@ -245,6 +245,12 @@ func (s *Session) reset(ctx context.Context, b Broker, a *ResetArgs, millis int6
 		}
 	}
 	for _, c := range changes {
+		overtaken, err := s.isOvertaken(ctx, b, a, millis, c)
+		if err != nil {
+			return err
+		} else if overtaken {
+			continue
+		}
 		if h.QueueID, h.Offset = c.Queue, &c.To; inBroker {
 			err = send()
 		} else {
@@ -255,6 +261,27 @@ func (s *Session) reset(ctx context.Context, b Broker, a *ResetArgs, millis int6
 		}
 	}
 	return nil
+}
+
+// isOvertaken reports whether a group has moved so far since the preview that a reset to the end would take it back, or
+// one with OnlyBack forward. An offset beyond the queue's end is no progress, and still needs the reset.
+func (s *Session) isOvertaken(ctx context.Context, b Broker, a *ResetArgs, millis int64, c OffsetChange) (bool, error) {
+	if millis != latest && !a.OnlyBack {
+		return false, nil
+	}
+	h := &codec.GetMaxOffsetRequestHeader{TopicHeader: physical, Topic: a.Topic, QueueID: c.Queue}
+	switch now, err := s.storedOffset(ctx, b, a.Group, a.Topic, c.Queue); {
+	case client.IsResponse(err, codec.RespQueryNotFound):
+	case err != nil:
+		return false, err
+	case millis == latest && now > c.To:
+		end, err := decodeOffset(s.Call(ctx, b, Request(codec.ReqGetMaxOffset, h)))
+		return now <= end, err
+	case a.OnlyBack && now < c.To:
+		first, err := decodeOffset(s.Call(ctx, b, Request(codec.ReqGetMinOffset, h)))
+		return first < c.To, err
+	}
+	return false, nil
 }
 
 var plainWord = regexp.MustCompile(`^[\w%+.-]+$`)

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	. "skylark/broker/internal/brokertest"
@@ -149,4 +150,25 @@ func TestBroadcasterHidesNoBacklogOfTheClusteringMembersBesideIt(t *testing.T) {
 		stop()
 		f.requireLag(3)
 	})
+}
+
+func TestResetTurnsNoQueueAroundThatHasMovedSinceThePreview(t *testing.T) {
+	run := func(params string, before, meanwhile codec.QueueOffset, want int64) {
+		twoBrokers(t, "", func(f *fleet) {
+			f.a.SendN("T", 0, 5)
+			f.a.Commit("g", "T", 0, before)
+			p, err := f.plan("group reset", "group=g topic=T "+params)
+			require.NoError(f, err)
+			f.a.SendN("T", 0, 3)
+			f.a.Commit("g", "T", 0, meanwhile)
+			require.NoError(f, p.Run(f.Context(), nil))
+			assert.Equal(f, want, f.a.OffsetOfGroup("g", "T", 0), "%s, from %d to %d", params, before, meanwhile)
+		})
+	}
+	run("to=latest", 2, 7, 7)
+	run("to=latest", 2, 4, 5)
+	run("to=latest", 99, 99, 5)
+	run("queue=0 toOffset=3 onlyBack=true", 4, 1, 1)
+	run("queue=0 toOffset=3 onlyBack=true", 4, 7, 3)
+	run("queue=0 toOffset=3", 2, 7, 3)
 }
