@@ -7,6 +7,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"time"
+
+	"skylark/codec"
 )
 
 // WarnInterval is how often a group whose members disagree is reported at most.
@@ -23,11 +25,14 @@ type signature struct {
 
 var signatureSeed = maphash.MakeSeed()
 
-// signatureText tells two members' subscriptions apart: topics and expressions, not versions.
-func signatureText(list []*Subscription) string {
-	parts := make([]string, 0, len(list))
+// signatureText tells two members' subscriptions apart: topics and expressions, not versions. It leaves out the group's
+// retry topic, which only some kinds of consumers name.
+func signatureText(group string, list []*Subscription) string {
+	parts, retries := make([]string, 0, len(list)), codec.RetryTopic(group)
 	for _, s := range list {
-		parts = append(parts, s.Data.Topic+" "+s.Data.ExpressionType+" "+s.Data.SubString)
+		if s.Data.Topic != retries {
+			parts = append(parts, s.Data.Topic+" "+s.Data.ExpressionType+" "+s.Data.SubString)
+		}
 	}
 	slices.Sort(parts)
 	return strings.Join(parts, "; ")
@@ -35,7 +40,7 @@ func signatureText(list []*Subscription) string {
 
 // noteSignature remembers what a member subscribes.
 func (c *Consumers) noteSignature(clientID string, list []*Subscription) {
-	text := signatureText(list)
+	text := signatureText(c.Group, list)
 	key := maphash.String(signatureSeed, text)
 	if had, ok := c.signatures[clientID]; ok && had == key {
 		return

@@ -45,6 +45,17 @@ func TestConflictsAreSaidSeldom(t *testing.T) {
 }
 
 // The subscriptions of a client count as long as one of its connections is here.
+// A remoting push consumer adds its group's retry topic by itself. A gRPC or lite pull consumer does not.
+func TestOwnRetryTopicIsNoConflict(t *testing.T) {
+	m := newManager(t)
+	m.heartbeat("g", "a", 1, sub(t, "%RETRY%g", "*", 1), sub(t, "T", "A", 1))
+	m.heartbeat("g", "b", 2, sub(t, "T", "A", 1))
+	require.Empty(t, m.Conflicts())
+	require.False(t, m.Get("g").Uniform())
+	m.heartbeat("g", "b", 2, sub(t, "%RETRY%other", "*", 2), sub(t, "T", "A", 2))
+	require.Equal(t, []Conflict{{"g", "clients a [T TAG A] and b [%RETRY%other TAG *; T TAG A]"}}, m.Conflicts())
+}
+
 func TestConflictOfAClientWithTwoConnections(t *testing.T) {
 	m := newManager(t)
 	m.heartbeat("g", "a", 1, sub(t, "T", "A", 1))

@@ -76,6 +76,9 @@ func (c *Consumers) Variants(topic string) []*Subscription {
 	return nil
 }
 
+// Uniform reports whether all members have the same topics and filters. Unlike Conflict, it counts the retry topic.
+func (c *Consumers) Uniform() bool { return c.own.variants.Load() == nil }
+
 // SubscribedSince returns the time in ms since which some clustering member has subscribed to a topic, or 0.
 func (c *Consumers) SubscribedSince(topic string) (since int64) {
 	c.mu.Lock()

@@ -137,7 +137,7 @@ func (svc *Service) restart(r *restarts, group string) {
 // begin at its end, and one that also reads from other brokers would stop doing so.
 func (svc *Service) mayRestart(group string, onlyHere func(topic string) bool) bool {
 	cg := svc.members.Get(group)
-	if cg == nil || cg.Broadcasting() || cg.Conflict() != "" || !svc.wantsNotice(group) {
+	if cg == nil || cg.Broadcasting() || !cg.Uniform() || !svc.wantsNotice(group) {
 		return false
 	}
 	if g := svc.o.Groups.Get(group); g != nil && g.ReceiveLimit != nil { // its queues wait by design
