@@ -27,6 +27,7 @@ import (
 	"skylark/codec/body"
 	"skylark/config"
 	"skylark/internal/clock"
+	_ "skylark/internal/testkit/testconf" // keeps the brokers from a developer's name servers
 	"skylark/internal/vfs"
 	"skylark/reactor"
 	"skylark/reactor/engines"

@@ -19,6 +19,7 @@ import (
 	"skylark/codec"
 	"skylark/config"
 	"skylark/internal/clock"
+	"skylark/internal/testkit/testconf"
 	"skylark/internal/vfs"
 	"skylark/reactor"
 	"skylark/reactor/mem"
@@ -130,11 +131,8 @@ func (w *world) start() {
 	if w.syncFlush {
 		text += "flushDiskType=SYNC_FLUSH\n"
 	}
-	file, err := config.Parse(text, "broker.conf")
-	require.NoError(w.t, err)
-	set, network := config.NewBrokerSet(), mem.NewNetwork()
-	_, err = set.Load(file)
-	require.NoError(w.t, err)
+	set, network := testconf.Load(w.t, config.NewBrokerSet(), text), mem.NewNetwork()
+	var err error
 	w.endFaults()
 	w.lowestWall = w.clock.Millis()
 	w.broker, err = broker.New(broker.Options{Config: set, FS: w.fs, Clock: w.clock, Listen: []string{"127.0.0.1:10911"},

@@ -16,6 +16,7 @@ import (
 	"skylark/internal/clock"
 	"skylark/internal/metrics"
 	"skylark/internal/objstore"
+	_ "skylark/internal/testkit/testconf" // keeps the brokers from a developer's name servers
 	"skylark/internal/vfs"
 	"skylark/reactor"
 	"skylark/reactor/mem"
