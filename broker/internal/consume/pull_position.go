@@ -44,12 +44,12 @@ func (svc *Service) NoteEnd(from clients.Peer, topic string, id int32, end codec
 // if an answer is lost. commitStart returns false if it would have to wait.
 func (q *Pull) commitStart() bool {
 	starts, o, h, group, topic := q.starts(), &q.svc.o, &q.Header, q.group.Name, q.topic.Name
-	id, at := q.position()
-	var begins, atEnd bool
-	if starts != nil {
-		begins, atEnd = starts.BeginsGroup(group, topic, id, at)
+	if starts == nil {
+		return true
 	}
-	if !begins && !q.mayHaveAskedElsewhere(starts) || !q.longPoll || q.Mirror || h.Physical {
+	id, at := q.position()
+	begins, atEnd := starts.BeginsGroup(group, topic, id, at)
+	if !begins || !q.longPoll || q.Mirror || h.Physical {
 		return true // only a running consumer counts
 	} else if s := q.static.queue; s != nil && !atEnd && q.static.segment() != s.Last() {
 		return true // an earlier segment holds no offsets
@@ -62,7 +62,7 @@ func (q *Pull) commitStart() bool {
 		clients.NoteNoOffset(q.Conn, group, topic, id) // for the next run of this pull
 		return false
 	}
-	if clients.NotePulled(q.Conn, group, topic, id); q.MayWait {
+	if q.MayWait {
 		queue := pop.GroupQueue{Topic: topic, Group: group, QueueID: h.QueueID}
 		if from, ok := o.OwedFrom(group, topic, h.QueueID); ok && from < h.QueueOffset &&
 			o.Resets.Assign(queue, from, nil, o.Consumers.Get(group)) == nil { // storeOffset logs that the table is full
@@ -75,25 +75,47 @@ func (q *Pull) commitStart() bool {
 	return true
 }
 
-// mayHaveAskedElsewhere reports whether a clustering push consumer that has consumed nothing pulls a queue for the first
-// time on its connection. It may have found the end on another one, for example before a failover. starts may be nil.
-// A consumer that began earlier than the end, or in another segment, may hold messages that a reset would make it drop.
-func (q *Pull) mayHaveAskedElsewhere(starts *clients.Starts) bool {
-	h, group, topic := &q.Header, q.group.Name, q.topic.Name
-	if s := q.static.queue; !q.longPoll || h.SysFlag&codec.PullFlagCommitOffset != 0 || q.isLite() || q.relayed() ||
-		s != nil && len(s.Segments) > 1 {
+// resumeStart leads back a clustering push consumer that may have found the end on another connection, for example before a
+// failover. It may hold earlier messages, which a reset would make it drop. So only its pull is moved, and no offset is
+// stored. An answer can be lost, so the queue counts as begun only when a pull needs no correction.
+func (q *Pull) resumeStart() (outcome pullOutcome, done bool) {
+	o, h, group, topic := &q.svc.o, &q.Header, q.group.Name, q.topic.Name
+	if !q.hasConsumedNothing() {
+		return outcome, false
+	}
+	id, _ := q.position()
+	if starts := q.starts(); starts != nil && starts.Pulled(group, topic, id) {
+		return outcome, false
+	}
+	if o.MayOwe(group, topic) && h.QueueOffset <= o.Store.MaxOffset(topic, h.QueueID) {
+		if !q.MayWait {
+			return pullWouldWait, true
+		} else if from, ok := o.OwedFrom(group, topic, h.QueueID); ok && from < h.QueueOffset {
+			q.refused = true
+			return q.moveTo(from, store.GetNoMatchedMessage), true
+		}
+	}
+	clients.NotePulled(q.Conn, group, topic, id)
+	return outcome, false
+}
+
+// hasConsumedNothing reports whether a pull at the master comes from a clustering push consumer that starts at the end, and
+// neither it nor its group has an offset in the queue.
+func (q *Pull) hasConsumedNothing() bool {
+	o, h := &q.svc.o, &q.Header
+	if h.SysFlag&codec.PullFlagCommitOffset != 0 || !q.longPoll || q.isLite() || q.relayed() || q.Mirror || h.Physical {
+		return false
+	} else if s := q.static.queue; s != nil && q.static.segment() != s.Last() { // an earlier segment holds no offsets
 		return false
 	}
-	members := q.svc.o.Consumers.Get(group)
+	members := o.Consumers.Get(q.group.Name)
 	if members == nil || members.Broadcasting() {
 		return false
-	} else if _, ok := q.svc.o.Offsets.Query(group, topic, h.QueueID); ok {
+	} else if _, ok := o.Offsets.Query(q.group.Name, q.topic.Name, h.QueueID); ok || o.Self.IsSlave() {
 		return false
 	}
 	_, from := members.Type()
-	id, _ := q.position()
-	return clients.StartsAtEnd(from) && members.Pushes() && !members.BroadcastsOn(q.Conn) &&
-		(starts == nil || !starts.Pulled(group, topic, id))
+	return clients.StartsAtEnd(from) && members.Pushes() && !members.BroadcastsOn(q.Conn)
 }
 
 // placeLite answers a broadcasting lite pull consumer that has no position with the offset at which it must go on. It sends

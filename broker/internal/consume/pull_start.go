@@ -42,6 +42,8 @@ func (q *Pull) correctStart() (outcome pullOutcome, done bool) {
 	}
 	if !q.commitStart() {
 		return pullWouldWait, true
+	} else if outcome, done = q.resumeStart(); done {
+		return outcome, true
 	}
 	q.noteReader()
 	if q.polls() && q.static.queue == nil {

@@ -105,6 +105,13 @@ func TestDeletedGroupIsNotLedBackToItsMembersSubscription(t *testing.T) {
 	}
 }
 
+// pollAt is the pull of a running consumer that has consumed nothing.
+func pollAt(group string, id int, at codec.QueueOffset) *codec.Command {
+	return PullWith(group, "T", id, at, func(h *codec.PullMessageHeader) {
+		h.SysFlag, h.SuspendTimeoutMillis = h.SysFlag|codec.PullFlagSuspend, 100
+	})
+}
+
 // A client's route can change between its query for the end and its first pull, for example in a failover.
 func TestLateGroupIsLedBackOnlyByItsFirstPullOnAConnection(t *testing.T) {
 	for name, tc := range map[string]struct {
@@ -116,9 +123,10 @@ func TestLateGroupIsLedBackOnlyByItsFirstPullOnAConnection(t *testing.T) {
 		"it has found the end elsewhere": {body.ConsumePassively, body.FromLastOffset, []codec.QueueOffset{5}, 2},
 		"it has not committed yet":       {body.ConsumePassively, body.FromLastOffset, []codec.QueueOffset{0, 5}, 5},
 		"a pull consumer's choice":       {body.ConsumeActively, body.FromLastOffset, []codec.QueueOffset{5}, 5},
-		// A reset would make these drop the earlier messages that they have pulled and not yet consumed.
-		"it began at the first message": {body.ConsumePassively, body.FromFirstOffset, []codec.QueueOffset{5}, 5},
-		"it began at a time":            {body.ConsumePassively, body.FromTimestamp, []codec.QueueOffset{5}, 5},
+		"the first answer is lost":       {body.ConsumePassively, body.FromLastOffset, []codec.QueueOffset{5, 5}, 2},
+		"it has followed":                {body.ConsumePassively, body.FromLastOffset, []codec.QueueOffset{5, 2, 5}, 5},
+		"it began at the first message":  {body.ConsumePassively, body.FromFirstOffset, []codec.QueueOffset{5}, 5},
+		"it began at a time":             {body.ConsumePassively, body.FromTimestamp, []codec.QueueOffset{5}, 5},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withOldTopic(t, func(f *fleet) {
@@ -129,15 +137,39 @@ func TestLateGroupIsLedBackOnlyByItsFirstPullOnAConnection(t *testing.T) {
 				Elapse(20 * time.Second)
 				var next codec.QueueOffset
 				for _, at := range tc.pulls {
-					_, h := member.Pulled(member.Do(PullWith("new", "T", 0, at, func(h *codec.PullMessageHeader) {
-						h.SysFlag, h.SuspendTimeoutMillis = h.SysFlag|codec.PullFlagSuspend, 100
-					})))
+					_, h := member.Pulled(member.Do(pollAt("new", 0, at)))
 					next = h.NextBeginOffset
 				}
 				require.Equal(f, tc.want, next)
 			})
 		})
 	}
+}
+
+// A client sends no offset with its pulls while that is 0, and a reset makes it drop the messages that it holds.
+func TestGroupThatWasToldTheFirstOffsetIsNotResetPastItsMessages(t *testing.T) {
+	withOldTopic(t, func(f *fleet) {
+		f.b.CreateGroup("G", nil)
+		f.b.Commit("G", "T", 0, 2)
+		f.b.CreateTopic("T", 3, 6)
+		f.b.SendN("T", 2, 2) // while the group is stopped
+		Elapse(time.Minute)
+		data := Consumer(f, "G", 1, "T *")
+		data.ConsumeType, data.ConsumeFromWhere = body.ConsumePassively, body.FromLastOffset
+		member := subscribe(f, data, time.Second)
+		f.b.SendN("T", 2, 2)
+		var told codec.OffsetResponseHeader
+		require.NoError(f, codec.DecodeHeader(member.Call(codec.ReqQueryConsumerOffset,
+			&codec.QueryConsumerOffsetRequestHeader{ConsumerGroup: "G", Topic: "T", QueueID: 2}, nil), &told))
+		require.Zero(f, told.Offset)
+		require.Equal(f, codec.RespSuccess, member.Do(pollAt("G", 2, 0)).Code)
+		Elapse(4 * time.Second)
+		member.Close()
+		member = subscribe(f, data, 0)
+		require.Equal(f, codec.RespPullRetryImmediately, member.Do(pollAt("G", 2, 4)).Code)
+		_, stored := f.b.Offsets.Query("G", "T", 2)
+		require.False(f, stored, "the next member must get the first messages too")
+	})
 }
 
 func TestLateGroupThatFoundTheEndOfAStaticQueueElsewhereIsLedBack(t *testing.T) {
@@ -151,10 +183,28 @@ func TestLateGroupThatFoundTheEndOfAStaticQueueElsewhereIsLedBack(t *testing.T) 
 		member.Beat("c", Consumer(f, "new", 0, "T *"))
 		f.a.MustSend("T", 0, "", "owed")
 		Elapse(20 * time.Second)
-		_, h := member.Pulled(member.Do(PullWith("new", "T", 0, 2, func(h *codec.PullMessageHeader) {
-			h.SysFlag, h.SuspendTimeoutMillis = h.SysFlag|codec.PullFlagSuspend, 100
-		})))
+		_, h := member.Pulled(member.Do(pollAt("new", 0, 2)))
 		require.EqualValues(f, 1, h.NextBeginOffset)
+	})
+}
+
+func TestLateGroupThatFoundTheEndOfAMovedQueueElsewhereBeginsAtItsStart(t *testing.T) {
+	afterAMove(t, func(f *fleet, c *StaticCluster) {
+		end := func() codec.QueueOffset {
+			var h codec.OffsetResponseHeader
+			require.NoError(f, codec.DecodeHeader(c.B.Call(codec.ReqGetMaxOffset,
+				&codec.GetMaxOffsetRequestHeader{Topic: "T", QueueID: 1}, nil), &h))
+			return h.Offset
+		}
+		Elapse(time.Second)
+		member := c.B.Dial()
+		member.Beat("c", Consumer(f, "new", 0, "T *"))
+		c.Send(c.B, "owed")
+		Elapse(20 * time.Second)
+		answer := member.Do(pollAt("new", 1, end()))
+		_, h := member.Pulled(answer)
+		require.Equal(f, codec.RespPullOffsetMoved, answer.Code, "only the former broker could explain its offset")
+		require.Zero(f, h.NextBeginOffset)
 	})
 }
 
