@@ -93,8 +93,12 @@ func (svc *Service) lateSubscriptions() (list []access.Denial, soon bool) {
 	return list, soon
 }
 
-// pausePerDenial keeps a user without rights from having a large table rewritten every second.
-const pausePerDenial = 15 * time.Millisecond
+const (
+	// pausePerDenial keeps a user without rights from having a large table rewritten every second.
+	pausePerDenial = 15 * time.Millisecond
+	// pausePerGroup keeps a deploy from having the queues of thousands of groups looked at every second.
+	pausePerGroup = 500 * time.Microsecond
+)
 
 // KeepDenials stores the denials and the late subscriptions until the broker stops: at once, but with a pause of a second to
 // a minute. Each minute it drops those that have ended, and stores those that this replica has noted as a slave.
@@ -110,12 +114,13 @@ func (svc *Service) KeepDenials() {
 		case <-svc.o.Consumers.Subscribed():
 		case <-svc.storeAgain:
 		}
-		pause := time.Second + time.Duration(svc.storeDenials(""))*pausePerDenial
+		pause := time.Second + time.Duration(svc.storeDenials(""))*pausePerDenial +
+			time.Duration(len(svc.o.Consumers.Groups()))*pausePerGroup
 		clock.Sleep(svc.o.Clock, min(pause, time.Minute), nil, stop)
 	}
 }
 
-// storeDenials also drops those of a deleted group unless that is "". It returns the number of recent ones.
+// storeDenials stores the recent ones and returns their number. With a deleted group, it drops those of that group instead.
 func (svc *Service) storeDenials(deleted string) (count int) {
 	if svc.o.Self.IsSlave() {
 		return 0
@@ -124,6 +129,9 @@ func (svc *Service) storeDenials(deleted string) (count int) {
 		return s.Group == deleted || user == stale.NoUser && svc.hasBegun(s)
 	}
 	svc.o.Stale.UpdateDenials(svc.o.Clock.Millis(), over, func() []access.Denial {
+		if deleted != "" { // a script may delete thousands of groups
+			return nil
+		}
 		late, soon := svc.lateSubscriptions()
 		if soon {
 			chans.Notify(svc.storeAgain)
