@@ -29,17 +29,22 @@ type layout struct {
 	sign            func(*client.Options) // sets credentials, which the first release does not have
 	nextID          string                // the first broker id that is still free
 	offsetsFile     string
-	dialer          client.Dialer // of a broker in this process
+	dialer          client.Dialer // of the servers in this process
 }
 
 func newLayout(t *testing.T) layout {
+	recorded := loadRecorded(t)
 	port := func(beside ...int) int {
-		p, err := freeport.Find(beside...)
-		require.NoError(t, err)
-		return p
+		for {
+			p, err := freeport.Find(beside...)
+			require.NoError(t, err)
+			if !recorded[rig.Local(p)] {
+				return p
+			}
+		}
 	}
 	return layout{dir: t.TempDir(), namesrv: port(), broker: port(-2, 1), store: "store", nextID: "2",
-		controllers: [3]int{port(), port(), port()}, offsetsFile: "consumerOffset.json"}
+		controllers: [3]int{port(), port(), port()}, offsetsFile: "consumerOffset.json", dialer: avoiding(recorded)}
 }
 
 func (l layout) namesrvConfig() string {

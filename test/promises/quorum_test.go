@@ -99,7 +99,7 @@ func openQuorum(t *testing.T, archive string) ([]layout, session, manifest) {
 			if addr == m.MirrorSource {
 				addr = rig.Local(from.namesrv)
 			}
-			return new(net.Dialer).DialContext(ctx, network, addr)
+			return from.dialer.DialContext(ctx, network, addr)
 		})
 	}
 	return members, source, m

@@ -123,7 +123,7 @@ func startCoordinators(t *testing.T, l layout) {
 	serve(t, n)
 	for i := range l.controllers {
 		c, err := controller.New(controller.Options{Config: load(t, config.NewControllerSet(), l.controllerConfig(i)),
-			Log: logger(t)})
+			Log: logger(t), Dialer: l.dialer})
 		require.NoError(t, err)
 		serve(t, c)
 	}
