@@ -42,4 +42,6 @@ type NotifyBrokerRoleChangedRequestHeader struct {
 	MasterEpoch       *int32 `ext:"masterEpoch"`
 	SyncStateSetEpoch *int32 `ext:"syncStateSetEpoch"`
 	MasterBrokerID    *int64 `ext:"masterBrokerId"`
+	// BrokerName is the group that the notice is about. Java's controllers leave it out.
+	BrokerName string `ext:"brokerName"`
 }

@@ -65,6 +65,8 @@ func TestPairOfBrokers(t *testing.T) {
 				len(set.SyncStateSet) == 1 && set.SyncStateSet[0] == 2
 		})
 		require.Less(t, time.Since(died), 2*time.Second)
+		notice, _ := b.last()
+		require.Equal(t, b.name, notice.BrokerName)
 		require.EqualValues(t, 2, *a.up().MasterBrokerID)
 		info := a.call(codec.ReqControllerGetReplicaInfo, &codec.GetReplicaInfoRequestHeader{BrokerName: "b"}, nil)
 		code(t, codec.RespSuccess, info)

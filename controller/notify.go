@@ -62,7 +62,7 @@ func (s *NotifyService) send(ctx context.Context, addr string, g *replicas.Group
 func notice(g *replicas.Group) (*codec.Command, error) {
 	req := codec.NewRequest(codec.ReqNotifyBrokerRoleChanged)
 	codec.EncodeHeader(req, &codec.NotifyBrokerRoleChangedRequestHeader{MasterAddress: g.Address(g.Master),
-		MasterEpoch: &g.MasterEpoch, SyncStateSetEpoch: &g.SyncStateSetEpoch, MasterBrokerID: &g.Master})
+		MasterEpoch: &g.MasterEpoch, SyncStateSetEpoch: &g.SyncStateSetEpoch, MasterBrokerID: &g.Master, BrokerName: g.Name})
 	var err error
 	req.Body, err = body.Encode(syncStateSet(g))
 	return req, err

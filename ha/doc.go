@@ -24,6 +24,8 @@
 //	master → slave   36 bytes  2 int32, bodySize int32, phyOffset int64, epoch int32, where it starts int64, confirm offset
 //	                           int64; then bodySize bytes of the log. bodySize 0 is a heartbeat
 //
+// A flag is true if it is 1. In place of false a slave sends a part of its broker name's checksum, see nameMark.
+//
 // A frame has bytes of one epoch and of one file. By the epochs the slave finds up to where both logs are the same, and
 // cuts its own there. They are kept in epochFileCheckpoint, a text:
 //

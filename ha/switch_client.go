@@ -32,7 +32,7 @@ func startSwitchClient(o *SwitchOptions, id int64, address string, confirmed fun
 	c := &switchClient{log: o.Log, f: NewSwitchFollower(o.Log, o.Epochs, o.Slog), confirmed: confirmed,
 		consumers: dispatcherOf(o.Log), id: id, awaitFlush: o.AwaitFlush, witness: w}
 	c.setUp(ClientOptions{Log: o.Log, Clock: o.Clock, Slog: o.Slog, Live: o.Live, Dial: o.Dial, MasterRange: o.MasterRange}, c)
-	c.address = address
+	c.address, c.f.mark = address, markOf(o.BrokerName)
 	c.Start()
 	return c
 }

@@ -23,7 +23,7 @@ type switchConnection struct {
 
 func newSwitchConnection(s *AutoSwitchHAService, conn net.Conn) *switchConnection {
 	c := &switchConnection{s: s, link: NewSwitchLink(s.o.Epochs, clock.Steady(s.o.Clock))}
-	c.link.chooses = s.o.Needed != nil
+	c.link.chooses, c.link.mark = s.o.Needed != nil, markOf(s.o.BrokerName)
 	c.setUp(conn, loopsOf(s.listener), s.o.Log, s.o.Clock, s.o.Live, c)
 	c.labels = &s.labels
 	return c

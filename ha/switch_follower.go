@@ -30,6 +30,7 @@ type SwitchFollower struct {
 	epochs *Epochs
 	slog   *slog.Logger
 	f      *follower
+	mark   nameMark
 
 	shaken    bool // the master told its epochs
 	head      [switchHeaderBytes]byte
@@ -55,7 +56,7 @@ func (s *SwitchFollower) Begin(nowMillis, id int64, lastFile, learner bool, know
 	s.shaken, s.first, s.headN, s.body, s.hello, s.quiet = false, false, 0, 0, nil, 0
 	s.known = known
 	s.f.readAt, s.f.wroteAt = nowMillis, nowMillis
-	return appendSlaveHandshake(nil, slaveHandshake{lastFile: lastFile, learner: learner, id: id})
+	return appendSlaveHandshake(nil, slaveHandshake{lastFile: lastFile, learner: learner, id: id, mark: s.mark})
 }
 
 // Received takes bytes of the master. An error ends the connection; see Again.

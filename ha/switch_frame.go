@@ -3,6 +3,7 @@ package ha
 import (
 	"encoding/binary"
 	"fmt"
+	"hash/crc32"
 
 	"skylark/store"
 )
@@ -26,26 +27,50 @@ type slaveHandshake struct {
 	lastFile bool // syncFromLastFile
 	learner  bool // asyncLearner
 	id       int64
+	mark     nameMark
 }
 
-func flagBit(on bool) uint16 {
+// nameMark is a checksum of a broker name, in two halves. It tells a master that a slave belongs to another group, which
+// happens when the master has inherited the address of that group's master. Java's handshake has no field for it, but every
+// master reads a flag as false unless it is 1, so each flag that is false carries one half. A half without markBit is
+// unknown.
+type nameMark [2]uint16
+
+const markBit = 1 << 15
+
+func markOf(name string) nameMark {
+	if name == "" {
+		return nameMark{}
+	}
+	sum := crc32.ChecksumIEEE([]byte(name))
+	return nameMark{markBit | uint16(sum>>16), markBit | uint16(sum)}
+}
+
+// contradicts reports whether the two marks are surely those of different names.
+func (m nameMark) contradicts(other nameMark) bool {
+	differ := func(a, b uint16) bool { return a&b&markBit != 0 && a != b }
+	return differ(m[0], other[0]) || differ(m[1], other[1])
+}
+
+func flagField(on bool, half uint16) uint16 {
 	if on {
 		return 1
 	}
-	return 0
+	return half
 }
 
 func appendSlaveHandshake(b []byte, h slaveHandshake) []byte {
 	b = binary.BigEndian.AppendUint32(b, stateHandshake)
-	b = binary.BigEndian.AppendUint16(b, flagBit(h.lastFile))
-	b = binary.BigEndian.AppendUint16(b, flagBit(h.learner))
+	b = binary.BigEndian.AppendUint16(b, flagField(h.lastFile, h.mark[0]))
+	b = binary.BigEndian.AppendUint16(b, flagField(h.learner, h.mark[1]))
 	return binary.BigEndian.AppendUint64(b, uint64(h.id))
 }
 
 // parseSlaveHandshake reads slaveHandshakeBytes behind whose state.
 func parseSlaveHandshake(b []byte) slaveHandshake {
-	return slaveHandshake{lastFile: binary.BigEndian.Uint16(b[4:]) == 1, learner: binary.BigEndian.Uint16(b[6:]) == 1,
-		id: int64(binary.BigEndian.Uint64(b[8:]))}
+	lastFile, learner := binary.BigEndian.Uint16(b[4:]), binary.BigEndian.Uint16(b[6:])
+	return slaveHandshake{lastFile: lastFile == 1, learner: learner == 1, id: int64(binary.BigEndian.Uint64(b[8:])),
+		mark: nameMark{lastFile, learner}}
 }
 
 func appendSwitchReport(b []byte, p store.PhyOffset) []byte {

@@ -14,6 +14,7 @@ import (
 // slave can say ends the connection. Bytes of two epochs never share a frame.
 type SwitchLink struct {
 	epochs *Epochs
+	mark   nameMark // of the master's own name
 
 	in    [slaveHandshakeBytes]byte
 	inN   int
@@ -113,6 +114,8 @@ func (l *SwitchLink) handshake(h slaveHandshake) error {
 		return fmt.Errorf("%w: it is replica %d, then %d", errStranger, l.slave.id, h.id)
 	case h.id <= 0:
 		return fmt.Errorf("%w: no replica has the id %d", errStranger, h.id)
+	case h.mark.contradicts(l.mark):
+		return fmt.Errorf("%w: it is replica %d of another broker name, whose master had this address", errStranger, h.id)
 	}
 	l.shook, l.slave = true, h
 	return nil

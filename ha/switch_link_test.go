@@ -66,6 +66,28 @@ func TestSwitchLinkBegins(t *testing.T) {
 	refused(1999, "00000002"+"00000000"+"00000000000007d0"+tail)
 }
 
+func TestSwitchLinkTakesOnlySlavesOfItsBrokerName(t *testing.T) {
+	f := func(master, slave string, h slaveHandshake, want error) {
+		t.Helper()
+		h.id, h.mark = 2, markOf(slave)
+		l := NewSwitchLink(NewEpochs(), 0)
+		l.mark = markOf(master)
+		require.ErrorIs(t, l.Received(appendSlaveHandshake(nil, h), 1, switchEnds), want)
+		_, answers := l.Due(1, 5000, switchEnds.Max, 0)
+		require.Equal(t, want == nil, answers)
+		if answers {
+			require.Equal(t, [2]bool{h.lastFile, h.learner}, [2]bool{l.slave.lastFile, l.slave.learner})
+		}
+	}
+	for _, flags := range []slaveHandshake{{}, {lastFile: true}, {learner: true}} {
+		f("broker-a", "broker-a", flags, nil)
+		f("broker-a", "broker-b", flags, errStranger)
+		f("broker-a", "", flags, nil) // as Java's slave
+		f("", "broker-b", flags, nil)
+	}
+	f("broker-a", "broker-a", slaveHandshake{lastFile: true, learner: true}, nil)
+}
+
 func TestSwitchLinkStrangers(t *testing.T) {
 	hello := func(id int64) []byte { return appendSlaveHandshake(nil, slaveHandshake{id: id}) }
 	f := func(said ...[]byte) {

@@ -56,6 +56,8 @@ type SwitchOptions struct {
 	Slog  *slog.Logger
 	// Live gives the settings; asked often, it must be cheap.
 	Live func() *Live
+	// BrokerName keeps the slaves of other groups away from this master, and this slave from their masters. It may be empty.
+	BrokerName string
 	// Epochs of the log.
 	Epochs *Epochs
 	// Dial connects to the master's HA port.

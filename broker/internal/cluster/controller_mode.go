@@ -65,7 +65,7 @@ func (node *Node) initControlled() error {
 		return err
 	}
 	node.o.Store.Follow()
-	o := ha.SwitchOptions{Log: node.o.Store, Clock: node.o.Clock, Slog: log, Live: node.haLive,
+	o := ha.SwitchOptions{Log: node.o.Store, Clock: node.o.Clock, Slog: log, Live: node.haLive, BrokerName: bc.BrokerName,
 		Crashed: node.o.Crashed, Buffered: node.o.Config.Store().TransientStorePoolEnable, Needed: node.o.Services.NeedsLog,
 		Epochs: epochs, Dial: node.dialMaster, MasterRange: node.masterRange, AlterSyncStateSet: func(set []int64) {
 			if m := node.manager.Load(); m != nil {
@@ -218,6 +218,9 @@ func (node *Node) Replicas() (st replicas.Status) {
 
 // RoleChanged takes a controller's notification.
 func (node *Node) RoleChanged(h *codec.NotifyBrokerRoleChangedRequestHeader, syncStateSet []byte) error {
+	if h.BrokerName != "" && h.BrokerName != node.o.Config.Broker().BrokerName { // its replica had this address
+		return refusal.Newf(codec.RespInvalidParameter, "this broker is no replica of %q", h.BrokerName)
+	}
 	v, err := replicas.ReadNotice(h, syncStateSet)
 	if err != nil {
 		return refusal.New(codec.RespInvalidParameter, err.Error())

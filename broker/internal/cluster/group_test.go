@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -49,6 +50,7 @@ type testGroup struct {
 	mu    sync.Mutex
 	links []link
 	down  map[[2]string]bool // by the addresses of both ends
+	heirs map[string]string  // the servers that have inherited an address
 	alive map[int64]string   // what the name server lists
 }
 
@@ -65,7 +67,9 @@ type testMember struct {
 }
 
 func runGroup(t *testing.T, f func(g *testGroup)) {
-	synctest.Test(t, func(t *testing.T) { f(&testGroup{T: t, net: mem.NewNetwork(), down: map[[2]string]bool{}}) })
+	synctest.Test(t, func(t *testing.T) {
+		f(&testGroup{T: t, net: mem.NewNetwork(), down: map[[2]string]bool{}, heirs: map[string]string{}})
+	})
 }
 
 // dialer makes the connections of the server at from.
@@ -76,7 +80,7 @@ func (g *testGroup) dialer(from string) client.Dialer {
 		if g.down[[2]string{from, to}] {
 			return nil, net.ErrClosed
 		}
-		c, err := g.net.Dial(ctx, to)
+		c, err := g.net.Dial(ctx, cmp.Or(g.heirs[to], to))
 		if err == nil {
 			g.links = append(g.links, link{c, from, to})
 		}
@@ -343,6 +347,9 @@ func (m *testMember) serve(from reactor.Conn, req, resp *codec.Command) (err err
 			"bootTimestamp":      strconv.FormatInt(m.e.Self.StartMillis, 10)}
 		m.RuntimeInfo(info)
 		resp.Body, err = body.Encode(&body.KVTable{Table: info})
+	case codec.ReqGetBrokerConfig:
+		own := m.e.Config.Broker()
+		resp.Body = fmt.Appendf(nil, "brokerClusterName=%s\nbrokerName=%s\n", own.BrokerClusterName, own.BrokerName)
 	case codec.ReqGetAllConsumerOffset:
 		resp.Body, err = body.Encode(new(m.e.Offsets.Wrapper()))
 	case codec.ReqGetAllDelayOffset:

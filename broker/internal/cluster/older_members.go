@@ -2,7 +2,9 @@ package cluster
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
+	"maps"
 	"strings"
 
 	"skylark/client"
@@ -38,8 +40,11 @@ func (node *Node) refusedByJava(ctx context.Context, addr string, err error) boo
 	return err == nil && info[forwardedKey] == ""
 }
 
+// settingsOf returns the settings that are in force at addr. Earlier releases list a value that waits for a restart instead.
 func (node *Node) settingsOf(ctx context.Context, addr string) (map[string]string, error) {
-	answer, err := node.o.Registrar.Client().Do(ctx, addr, codec.NewRequest(codec.ReqGetBrokerConfig))
+	req := codec.NewRequest(codec.ReqGetBrokerConfig)
+	req.Set(insight.FieldDepartures, "true")
+	answer, err := node.o.Registrar.Client().Do(ctx, addr, req)
 	if err != nil {
 		return nil, err
 	}
@@ -47,6 +52,10 @@ func (node *Node) settingsOf(ctx context.Context, addr string) (map[string]strin
 	for line := range strings.Lines(string(answer.Body)) { // the values are not escaped
 		key, value, _ := strings.Cut(strings.TrimSpace(line), "=")
 		settings[key] = value
+	}
+	var d insight.Departures
+	if json.Unmarshal([]byte(answer.Get(insight.FieldDepartures)), &d) == nil {
+		maps.Copy(settings, d.InForce)
 	}
 	return settings, nil
 }

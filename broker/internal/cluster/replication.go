@@ -27,7 +27,11 @@ func (node *Node) Linked() bool {
 
 // dialMaster connects to the master's HA port.
 func (node *Node) dialMaster(ctx context.Context, addr string) (net.Conn, error) {
-	if err := node.matchLogSize(ctx); err != nil {
+	settings := node.masterSettings(ctx)
+	if err := node.refuseStranger(settings["brokerName"]); err != nil {
+		return nil, err
+	}
+	if err := node.matchLogSize(ctx, settings["mappedFileSizeCommitLog"]); err != nil {
 		return nil, err
 	}
 	node.polling.RefreshTopics(ctx) // the log is worth copying even if this fails
@@ -40,16 +44,37 @@ func (node *Node) dialMaster(ctx context.Context, addr string) (net.Conn, error)
 	return client.NewDialer(client.ServerLinkTimeout).DialContext(ctx, "tcp", addr)
 }
 
+// masterSettings returns nil if the master does not tell. It leaves time to connect all the same.
+func (node *Node) masterSettings(ctx context.Context) map[string]string {
+	addr := node.master()
+	if addr == "" {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	settings, _ := node.settingsOf(ctx, addr)
+	return settings
+}
+
+// refuseStranger fails if the broker at the master's address has told another name than this slave's. It has inherited the
+// address, as containers do, and its log and tables must not replace the group's.
+func (node *Node) refuseStranger(name string) error {
+	own := node.o.Config.Broker().BrokerName
+	if name == "" || name == own {
+		return nil
+	}
+	node.link.forgetMaster()
+	return fmt.Errorf("broker: the address of the master of %q belongs to a broker of %q now", own, name)
+}
+
 // logFileKey is the entry of the runtime information with the size that log files really have.
 const logFileKey = "commitLogFileBytes"
 
 // matchLogSize fails if the master is known to have log files of another size, which this slave is free to take.
-func (node *Node) matchLogSize(ctx context.Context) error {
-	if !node.o.FollowsLogSize {
-		return nil
-	}
-	size, own := node.masterLogSize(ctx), node.o.Store
-	if size == 0 || size == own.LogFileBytes() {
+func (node *Node) matchLogSize(ctx context.Context, setting string) error {
+	size, _ := strconv.ParseInt(setting, 10, 64) // 0 if the master has not told
+	own := node.o.Store
+	if !node.o.FollowsLogSize || size == 0 || size == own.LogFileBytes() {
 		return nil
 	}
 	if own.MaxPhyOffset() > own.MinPhyOffset() { // a setting may only be staged, which is no reason to give a log up
@@ -66,19 +91,6 @@ func (node *Node) matchLogSize(ctx context.Context) error {
 		return errors.New("broker: the master's log ends before this slave's begins, which may be the only copy")
 	}
 	return node.o.TakeLogSize(size)
-}
-
-// masterLogSize returns 0 if the master does not tell. It leaves time to connect all the same.
-func (node *Node) masterLogSize(ctx context.Context) (size int64) {
-	addr := node.master()
-	if addr == "" {
-		return 0
-	}
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
-	defer cancel()
-	settings, _ := node.settingsOf(ctx, addr)
-	size, _ = strconv.ParseInt(settings["mappedFileSizeCommitLog"], 10, 64)
-	return size
 }
 
 // masterRange asks the master for the ends of its log, by GET_BROKER_RUNTIME_INFO, which Java's answers as well.

@@ -77,6 +77,14 @@ func TestNewSlaveHasEveryMessageWhenItIsPromoted(t *testing.T) {
 	require.Equal(t, 20, len(promoted.PullFromZero("T")))
 }
 
+func TestSlaveFollowsAMasterWhoseNewNameWaitsForARestart(t *testing.T) {
+	m := StartReplica(t, "")
+	m.CreateTopic("T", 1, codec.PermRead|codec.PermWrite)
+	m.MustSend("T", 0, "", "x")
+	require.Equal(t, codec.RespSuccess, m.UpdateConfig("brokerName=renamed").Code)
+	StartSlaveOf(t, m, "").WaitQueue("T", 0, 1)
+}
+
 // A slave that began at the master's last log file gets the consumers that lag.
 func TestLinkedSlaveMovesNoOffsetThatItLacks(t *testing.T) {
 	const conf = "mappedFileSizeCommitLog=65536\n"

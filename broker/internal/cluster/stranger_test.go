@@ -1,0 +1,115 @@
+package cluster
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"skylark/codec"
+)
+
+const otherName = "brokerName=b\n"
+
+// inherit sends all later connections to the ports of gone, which is cut off, to the ports of heir.
+func (g *testGroup) inherit(gone, heir *testMember) {
+	g.isolate(gone)
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.heirs[gone.addr], g.heirs[gone.haAddr] = heir.addr, heir.haAddr
+	for _, m := range g.members {
+		delete(g.down, [2]string{m.addr, gone.addr})
+		delete(g.down, [2]string{m.addr, gone.haAddr})
+	}
+}
+
+// giveBack undoes inherit.
+func (g *testGroup) giveBack(to *testMember) {
+	g.mu.Lock()
+	clear(g.heirs)
+	g.mu.Unlock()
+	g.part(to) // ends the connections to the heir
+	g.heal()
+}
+
+// startStranger starts the master of another broker name, whose log is longer than that of the tests.
+func (g *testGroup) startStranger(conf string) *testMember {
+	m := g.start(g.open(conf + otherName))
+	g.awaitMaster(m)
+	for range 20 {
+		g.mustSend(m, "foreign")
+	}
+	return m
+}
+
+func TestSlaveKeepsItsLogWhenAStrangerHasItsMastersAddress(t *testing.T) {
+	for name, onlyHAPort := range map[string]bool{"both ports": false, "the port of replication": true} {
+		t.Run(name, func(t *testing.T) {
+			runGroup(t, func(g *testGroup) {
+				members := g.elect(quorum, quorum, quorum)
+				old, slaves := members[0], members[1:3]
+				stranger := g.startStranger(elected)
+				require.NoError(g, old.createTopic("T"))
+				g.mustSend(old, "own")
+				for _, s := range slaves {
+					g.requireQueue(s, "own")
+					g.block(s.addr, controllerAddr) // so that they go on looking for the old master
+				}
+				g.inherit(old, stranger)
+				for _, s := range slaves {
+					if onlyHAPort {
+						g.block(s.addr, old.addr)
+					}
+				}
+				pass(30 * time.Second)
+				require.Empty(g, stranger.Slaves())
+				for _, s := range slaves {
+					require.False(g, s.Linked())
+					g.requireQueue(s, "own")
+				}
+
+				g.giveBack(old)
+				for _, m := range members {
+					g.await("the group", func() bool { return m.Ready() == nil })
+					g.requireQueue(m, "own")
+				}
+			})
+		})
+	}
+}
+
+func TestFixedSlaveKeepsItsLogWhenAStrangerHasItsMastersAddress(t *testing.T) {
+	runGroup(t, func(g *testGroup) {
+		master, slave := g.start(g.open("brokerRole=SYNC_MASTER")), g.start(g.open(fixedSlave))
+		stranger := g.startStranger("")
+		slave.MasterFound(master.addr, master.haAddr)
+		g.awaitMaster(master, slave)
+		require.NoError(g, master.createTopic("T"))
+		g.mustSend(master, "own")
+		g.requireQueue(slave, "own")
+
+		g.inherit(master, stranger)
+		pass(30 * time.Second)
+		require.Empty(g, stranger.Slaves())
+		g.requireQueue(slave, "own")
+
+		g.giveBack(master)
+		g.awaitMaster(master, slave)
+		g.mustSend(master, "next")
+		g.requireQueue(slave, "own", "next")
+	})
+}
+
+func TestNoticeForAnotherBrokerNameChangesNoRole(t *testing.T) {
+	runGroup(t, func(g *testGroup) {
+		members := g.elect(quorum, quorum, quorum)
+		for _, master := range []int64{0, 2} { // a call to vote, and the outcome of an election
+			for _, m := range members {
+				require.ErrorContains(g, m.RoleChanged(&codec.NotifyBrokerRoleChangedRequestHeader{BrokerName: "b",
+					MasterBrokerID: &master, MasterEpoch: new(int32(9)), MasterAddress: "elsewhere:1"}, nil), `"b"`)
+			}
+			pass(time.Second)
+			g.mustSend(members[0], "own")
+		}
+	})
+}
