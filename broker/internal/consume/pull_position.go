@@ -49,13 +49,7 @@ func (q *Pull) commitStart() bool {
 	}
 	id, at := q.position()
 	begins, atEnd := starts.BeginsGroup(group, topic, id, at)
-	if !begins || !q.longPoll || q.Mirror || h.Physical {
-		return true // only a running consumer counts
-	} else if s := q.static.queue; s != nil && !atEnd && q.static.segment() != s.Last() {
-		return true // an earlier segment holds no offsets
-	}
-	if _, ok := o.Offsets.Query(group, topic, h.QueueID); ok || o.Self.IsSlave() ||
-		h.QueueOffset > o.Store.MaxOffset(topic, h.QueueID) {
+	if !begins || !atEnd && q.inEarlierSegment() || !q.findsNoOffset() || h.QueueOffset > o.Store.MaxOffset(topic, h.QueueID) {
 		return true
 	}
 	if !q.MayWait && o.MayOwe(group, topic) {
@@ -64,7 +58,7 @@ func (q *Pull) commitStart() bool {
 	}
 	if q.MayWait {
 		queue := pop.GroupQueue{Topic: topic, Group: group, QueueID: h.QueueID}
-		if from, ok := o.OwedFrom(group, topic, h.QueueID); ok && from < h.QueueOffset &&
+		if from, owed := q.owedEarlier(); owed &&
 			o.Resets.Assign(queue, from, nil, o.Consumers.Get(group)) == nil { // storeOffset logs that the table is full
 			return true
 		}
@@ -90,7 +84,7 @@ func (q *Pull) resumeStart() (outcome pullOutcome, done bool) {
 	if o.MayOwe(group, topic) && h.QueueOffset <= o.Store.MaxOffset(topic, h.QueueID) {
 		if !q.MayWait {
 			return pullWouldWait, true
-		} else if from, ok := o.OwedFrom(group, topic, h.QueueID); ok && from < h.QueueOffset {
+		} else if from, owed := q.owedEarlier(); owed {
 			q.refused = true
 			return q.moveTo(from, store.GetNoMatchedMessage), true
 		}
@@ -102,20 +96,35 @@ func (q *Pull) resumeStart() (outcome pullOutcome, done bool) {
 // hasConsumedNothing reports whether a pull at the master comes from a clustering push consumer that starts at the end, and
 // neither it nor its group has an offset in the queue.
 func (q *Pull) hasConsumedNothing() bool {
-	o, h := &q.svc.o, &q.Header
-	if h.SysFlag&codec.PullFlagCommitOffset != 0 || !q.longPoll || q.isLite() || q.relayed() || q.Mirror || h.Physical {
-		return false
-	} else if s := q.static.queue; s != nil && q.static.segment() != s.Last() { // an earlier segment holds no offsets
+	if q.Header.SysFlag&codec.PullFlagCommitOffset != 0 || q.isLite() || q.relayed() || q.inEarlierSegment() {
 		return false
 	}
-	members := o.Consumers.Get(q.group.Name)
-	if members == nil || members.Broadcasting() {
-		return false
-	} else if _, ok := o.Offsets.Query(q.group.Name, q.topic.Name, h.QueueID); ok || o.Self.IsSlave() {
+	members := q.svc.o.Consumers.Get(q.group.Name)
+	if members == nil || members.Broadcasting() || !q.findsNoOffset() {
 		return false
 	}
 	_, from := members.Type()
 	return clients.StartsAtEnd(from) && members.Pushes() && !members.BroadcastsOn(q.Conn)
+}
+
+// findsNoOffset reports whether a running consumer pulls, at the master, a queue in which its group has no offset.
+func (q *Pull) findsNoOffset() bool {
+	if !q.longPoll || q.Mirror || q.Header.Physical {
+		return false
+	}
+	_, stored := q.svc.o.Offsets.Query(q.group.Name, q.topic.Name, q.Header.QueueID)
+	return !stored && !q.svc.o.Self.IsSlave()
+}
+
+// inEarlierSegment reports whether the pull reads a part of a static topic's queue that holds no offsets.
+func (q *Pull) inEarlierSegment() bool {
+	return q.static.queue != nil && q.static.segment() != q.static.queue.Last()
+}
+
+// owedEarlier returns the offset from which the group is owed the queue, if that lies before the pull's. It may wait.
+func (q *Pull) owedEarlier() (from codec.QueueOffset, owed bool) {
+	from, ok := q.svc.o.OwedFrom(q.group.Name, q.topic.Name, q.Header.QueueID)
+	return from, ok && from < q.Header.QueueOffset
 }
 
 // placeLite answers a broadcasting lite pull consumer that has no position with the offset at which it must go on. It sends
