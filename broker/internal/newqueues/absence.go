@@ -85,7 +85,10 @@ func (svc *Service) Forget(group string) {
 	svc.o.Access.ForgetDenials(group)
 	svc.o.Stale.ForgetOffsets(group)
 	svc.o.Stale.StopAwaiting(func(s stale.Subscriber) bool { return s.Group == group })
-	svc.storeDenials(group)
+	if !svc.o.Self.IsSlave() {
+		svc.o.Stale.ForgetDenials(group)
+		svc.o.Stale.Save()
+	}
 }
 
 // updateAbsence notes an absence unless since is 0. It includes an earlier one that a broker has not answered for.

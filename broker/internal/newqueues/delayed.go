@@ -72,8 +72,8 @@ func (svc *Service) hasBegun(s stale.Subscriber) bool {
 }
 
 // lateSubscriptions lists those that have yet to be begun. soon says that a further one is about to be late.
-func (svc *Service) lateSubscriptions() (list []access.Denial, soon bool) {
-	for _, group := range svc.o.Consumers.Groups() {
+func (svc *Service) lateSubscriptions(groups []string) (list []access.Denial, soon bool) {
+	for _, group := range groups {
 		members := svc.o.Consumers.Get(group)
 		if members == nil {
 			continue
@@ -114,25 +114,20 @@ func (svc *Service) KeepDenials() {
 		case <-svc.o.Consumers.Subscribed():
 		case <-svc.storeAgain:
 		}
-		pause := time.Second + time.Duration(svc.storeDenials(""))*pausePerDenial +
-			time.Duration(len(svc.o.Consumers.Groups()))*pausePerGroup
+		groups := svc.o.Consumers.Groups()
+		pause := time.Second + time.Duration(svc.storeDenials(groups))*pausePerDenial + time.Duration(len(groups))*pausePerGroup
 		clock.Sleep(svc.o.Clock, min(pause, time.Minute), nil, stop)
 	}
 }
 
-// storeDenials stores the recent ones and returns their number. With a deleted group, it drops those of that group instead.
-func (svc *Service) storeDenials(deleted string) (count int) {
+// storeDenials stores the recent denials and the late subscriptions of groups, and returns their number.
+func (svc *Service) storeDenials(groups []string) (count int) {
 	if svc.o.Self.IsSlave() {
 		return 0
 	}
-	over := func(s stale.Subscriber, user string) bool {
-		return s.Group == deleted || user == stale.NoUser && svc.hasBegun(s)
-	}
+	over := func(s stale.Subscriber, user string) bool { return user == stale.NoUser && svc.hasBegun(s) }
 	svc.o.Stale.UpdateDenials(svc.o.Clock.Millis(), over, func() []access.Denial {
-		if deleted != "" { // a script may delete thousands of groups
-			return nil
-		}
-		late, soon := svc.lateSubscriptions()
+		late, soon := svc.lateSubscriptions(groups)
 		if soon {
 			chans.Notify(svc.storeAgain)
 		}

@@ -60,8 +60,9 @@ func (t *Table) OwedTopics(group string) []string {
 	return topics[group]
 }
 
-func awaitedIn(name string) (s Subscriber, ok bool) {
-	rest, ok := strings.CutPrefix(name, awaitedPrefix)
+// subscriberIn reads the name of an entry, if it has the prefix.
+func subscriberIn(name, prefix string) (s Subscriber, ok bool) {
+	rest, ok := strings.CutPrefix(name, prefix)
 	s.Group, s.Topic, _ = strings.Cut(rest, " ")
 	return s, ok
 }
@@ -70,7 +71,7 @@ func awaitedIn(name string) (s Subscriber, ok bool) {
 // messages: those that are awaited, and those that consumed a deleted topic of that name. One may come twice.
 func (t *Table) Owed(yield func(Subscriber, int64) bool) {
 	for name, entry := range t.topics.All() {
-		if s, ok := awaitedIn(name); ok && !yield(s, entry.Millis()) {
+		if s, ok := subscriberIn(name, awaitedPrefix); ok && !yield(s, entry.Millis()) {
 			return
 		}
 		entry.mu.Lock()
@@ -123,7 +124,7 @@ func (t *Table) await(since int64, list []Subscriber, replace bool) {
 // StopAwaiting removes the entries that match.
 func (t *Table) StopAwaiting(match func(Subscriber) bool) {
 	for name := range t.topics.All() {
-		if s, ok := awaitedIn(name); ok && match(s) {
+		if s, ok := subscriberIn(name, awaitedPrefix); ok && match(s) {
 			t.mu.Lock()
 			t.topics.Set(name, nil)
 			t.changed(name)

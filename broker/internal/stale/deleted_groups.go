@@ -20,12 +20,7 @@ func (t *Table) GroupDeletedAt(group string) int64 { return t.millisOf(deletedGr
 
 // NoteGroupDeleted records that a group with members is deleted at a time in ms.
 func (t *Table) NoteGroupDeleted(group string, now int64) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	isEntry := func(name string) bool { return strings.HasPrefix(name, deletedGroupPrefix) }
-	t.evictOldest(maxDeletedGroups, isEntry, func(string) {})
-	t.set(deletedGroupPrefix+group, Deletion{Millis: now})
-	t.changed(deletedGroupPrefix + group)
+	t.setTime(deletedGroupPrefix+group, now, deletedGroupPrefix, maxDeletedGroups)
 }
 
 // ExpireDeletedGroups forgets the deletions that are old at a time in ms, if their groups have no members.

@@ -2,7 +2,6 @@ package stale
 
 import (
 	"slices"
-	"strings"
 	"time"
 
 	"skylark/internal/clock"
@@ -31,6 +30,18 @@ func (t *Table) Denials(s Subscriber) []access.Denial {
 	return nil
 }
 
+// ForgetDenials drops those of a group.
+func (t *Table) ForgetDenials(group string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for name := range t.topics.All() {
+		if s, ok := subscriberIn(name, deniedPrefix); ok && s.Group == group {
+			t.topics.Set(name, nil)
+			t.changed(name)
+		}
+	}
+}
+
 // UpdateDenials drops the denials that have expired at a time in ms, and those that are over. It adds the recent ones that
 // fit, which it reads under its lock so that none of a deleted group returns.
 func (t *Table) UpdateDenials(now int64, over func(s Subscriber, user string) bool, recent func() []access.Denial) {
@@ -40,8 +51,8 @@ func (t *Table) UpdateDenials(now int64, over func(s Subscriber, user string) bo
 	for name, entry := range t.topics.All() {
 		for _, d := range entry.d.Denials {
 			kept := next[name]
-			group, topic, _ := strings.Cut(strings.TrimPrefix(name, deniedPrefix), " ")
-			if now-d.Last <= access.DeniedFor.Milliseconds()+renewMillis && !over(Subscriber{group, topic}, d.User) {
+			s, _ := subscriberIn(name, deniedPrefix)
+			if now-d.Last <= access.DeniedFor.Milliseconds()+renewMillis && !over(s, d.User) {
 				kept, users[d.User], count = append(kept, d), users[d.User]+1, count+1
 			}
 			next[name] = kept

@@ -28,12 +28,7 @@ func (t *Table) NoteBroadcasting(s Subscriber, now int64) (changed bool) {
 	if t.Get(name) != nil {
 		return false
 	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	isEntry := func(name string) bool { return strings.HasPrefix(name, broadcastingPrefix) }
-	t.evictOldest(maxBroadcasting, isEntry, func(string) {})
-	t.set(name, Deletion{Millis: now})
-	t.changed(name)
+	t.setTime(name, now, broadcastingPrefix, maxBroadcasting)
 	return true
 }
 

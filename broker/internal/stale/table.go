@@ -164,6 +164,15 @@ func (t *Table) makeRoom() {
 		func(name string) { t.insert(evictedProbe(name)) })
 }
 
+// setTime stores a time in ms under a name. Of the entries with that name's prefix, it keeps the newest up to a limit.
+func (t *Table) setTime(name string, millis int64, prefix string, limit int) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.evictOldest(limit, func(other string) bool { return strings.HasPrefix(other, prefix) }, func(string) {})
+	t.set(name, Deletion{Millis: millis})
+	t.changed(name)
+}
+
 // evictOldest removes one of the entries that match, if their number has reached a limit.
 func (t *Table) evictOldest(limit int, match func(name string) bool, evicting func(name string)) {
 	if t.topics.Len() < limit {
