@@ -2,6 +2,7 @@ package remoting
 
 import (
 	"errors"
+	"strings"
 
 	"skylark/broker/forward"
 	"skylark/broker/internal/admit"
@@ -9,9 +10,24 @@ import (
 	"skylark/broker/internal/refusal"
 	"skylark/codec"
 	"skylark/internal/protocol"
+	"skylark/internal/shared/access"
 	"skylark/internal/shared/reqtable"
 	"skylark/reactor/rpc"
 )
+
+// checkAddressee refuses a request about a queue's offsets if it names another broker, whose address this one has inherited.
+// The client would mix up the offsets of the two, and skip messages on both. A static topic's broker name fits any broker.
+func (s *Server) checkAddressee(r *rpc.Request, row *reqtable.Row) bool {
+	if !protocol.Is(row.Code, protocol.QueueOffset) {
+		return true
+	}
+	name, own := access.BorrowField(r.Cmd, codec.ExtBrokerName), s.o.Config.Broker().BrokerName
+	if name == own || name == "" || strings.HasPrefix(name, codec.LogicalQueueBrokerPrefix) {
+		return true
+	}
+	r.ReplyError(codec.RespServiceNotAvailable, "the route is out of date: the request is for another broker than "+own)
+	return false
+}
 
 // enter is the first step of package admit. A request passes all checks before the gate takes it.
 func (s *Server) enter(r *rpc.Request, row *reqtable.Row) bool {

@@ -94,7 +94,8 @@ func New(o Options) *Server {
 		}
 	}
 	s.table.Use(o.Interceptors...)
-	s.table.Use(reqtable.Interceptor{Admit: s.enter}, reqtable.Interceptor{Admit: s.guardVIPPort})
+	s.table.Use(reqtable.Interceptor{Admit: s.checkAddressee}, reqtable.Interceptor{Admit: s.enter},
+		reqtable.Interceptor{Admit: s.guardVIPPort})
 	s.table.Install(o.Server)
 	o.Server.SetListener(rpc.ConnListener{Opened: s.o.Clients.Connect, Closed: s.o.Clients.Disconnect})
 	return s

@@ -32,7 +32,10 @@ func queueOf(topic string, items []body.LogicQueueMappingItem) *statictopic.Queu
 	return q
 }
 
-var physical = codec.TopicHeader{Logical: new(false)}
+// physical addresses the segment's own queue on its broker.
+func (s segment) physical() codec.TopicHeader {
+	return codec.TopicHeader{RPCHeader: codec.RPCHeader{BrokerName: s.BrokerName}, Logical: new(false)}
+}
 
 func (s segment) query(code int, header, into any) error {
 	answer, err := s.svc.ask(s.topic, s.BrokerName, code, header)
@@ -49,7 +52,7 @@ func (s segment) queryOffset(code int, header any) (codec.QueueOffset, error) {
 }
 
 func (s segment) header() *codec.TopicQueueRequestHeader {
-	return &codec.TopicQueueRequestHeader{TopicHeader: physical, Topic: s.topic, QueueID: s.QueueID}
+	return &codec.TopicQueueRequestHeader{TopicHeader: s.physical(), Topic: s.topic, QueueID: s.QueueID}
 }
 
 func (s segment) end() (codec.QueueOffset, error) {
@@ -108,7 +111,7 @@ func (s segment) search(millis int64) (codec.QueueOffset, error) {
 	if s.local {
 		return s.svc.o.Store.SearchByTime(s.topic, s.QueueID, millis, store.BoundaryLower)
 	}
-	return s.queryOffset(codec.ReqSearchOffsetByTimestamp, &codec.SearchOffsetRequestHeader{TopicHeader: physical,
+	return s.queryOffset(codec.ReqSearchOffsetByTimestamp, &codec.SearchOffsetRequestHeader{TopicHeader: s.physical(),
 		Topic: s.topic, QueueID: s.QueueID, Timestamp: millis, BoundaryType: codec.BoundaryLower})
 }
 
@@ -118,7 +121,7 @@ func (s segment) progress(group string, orStart bool) (at codec.QueueOffset, fou
 		at, found = s.svc.o.Offsets.Query(group, s.topic, s.QueueID)
 		return at, found, nil
 	}
-	at, err = s.queryOffset(codec.ReqQueryConsumerOffset, &codec.QueryConsumerOffsetRequestHeader{TopicHeader: physical,
+	at, err = s.queryOffset(codec.ReqQueryConsumerOffset, &codec.QueryConsumerOffsetRequestHeader{TopicHeader: s.physical(),
 		ConsumerGroup: group, Topic: s.topic, QueueID: s.QueueID, SetZeroIfNotFound: &orStart})
 	if client.IsResponse(err, codec.RespQueryNotFound) {
 		return 0, false, s.checkKept(0)
@@ -134,7 +137,7 @@ func (s segment) isAhead(group string) (bool, error) {
 		return s.svc.IsAhead(group, s.topic, s.QueueID), nil
 	}
 	answer, err := s.svc.ask(s.topic, s.BrokerName, codec.ReqQueryConsumerOffset, &codec.QueryConsumerOffsetRequestHeader{
-		TopicHeader: physical, ConsumerGroup: group, Topic: s.topic, QueueID: s.QueueID})
+		TopicHeader: s.physical(), ConsumerGroup: group, Topic: s.topic, QueueID: s.QueueID})
 	return err == nil && answer.Get(AheadField) == "true", err
 }
 
@@ -143,7 +146,7 @@ func (s segment) commit(group string, at codec.QueueOffset) error {
 		return s.svc.o.Offsets.Commit(netip.AddrPort{}, group, s.topic, s.QueueID, at)
 	}
 	_, err := s.svc.ask(s.topic, s.BrokerName, codec.ReqUpdateConsumerOffset, &codec.UpdateConsumerOffsetRequestHeader{
-		TopicHeader: physical, ConsumerGroup: group, Topic: s.topic, QueueID: s.QueueID, CommitOffset: at})
+		TopicHeader: s.physical(), ConsumerGroup: group, Topic: s.topic, QueueID: s.QueueID, CommitOffset: at})
 	return err
 }
 
