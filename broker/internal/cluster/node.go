@@ -190,8 +190,9 @@ type Node struct {
 	electedAt  atomic.Int64 // see ElectedAt
 	topicsAsOf atomic.Int64 // when a master last changed the topic table that this broker has, in ms
 
-	mu         sync.Mutex
-	masterAddr string // "" if unknown
+	mu             sync.Mutex
+	masterAddr     string // "" if unknown
+	lastMasterAddr string // the last that was known
 }
 
 // New returns a Node in its initial role. The store must be open and not yet started.

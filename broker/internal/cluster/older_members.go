@@ -22,7 +22,7 @@ func (node *Node) isOlderMember(ctx context.Context, addr string, err error) boo
 	// Access control may hide the settings, and RocketMQ's replicas may differ in the cluster's name. Either is accepted
 	// if this replica has no state to give up, or copies that broker's log.
 	lenient := !node.o.State.HasImage() || addr == node.master() && node.Linked()
-	its, err := node.settingsOf(ctx, addr)
+	its, err := settingsOf(ctx, node.o.Registrar.Client(), addr)
 	if refused, ok := errors.AsType[*client.ResponseError](err); ok {
 		return lenient && refused.Code != codec.RespRequestCodeNotSupported
 	}
@@ -41,10 +41,10 @@ func (node *Node) refusedByJava(ctx context.Context, addr string, err error) boo
 }
 
 // settingsOf returns the settings that are in force at addr. Earlier releases list a value that waits for a restart instead.
-func (node *Node) settingsOf(ctx context.Context, addr string) (map[string]string, error) {
+func settingsOf(ctx context.Context, c *client.Client, addr string) (map[string]string, error) {
 	req := codec.NewRequest(codec.ReqGetBrokerConfig)
 	req.Set(insight.FieldDepartures, "true")
-	answer, err := node.o.Registrar.Client().Do(ctx, addr, req)
+	answer, err := c.Do(ctx, addr, req)
 	if err != nil {
 		return nil, err
 	}

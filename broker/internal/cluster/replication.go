@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -27,7 +28,7 @@ func (node *Node) Linked() bool {
 
 // dialMaster connects to the master's HA port.
 func (node *Node) dialMaster(ctx context.Context, addr string) (net.Conn, error) {
-	settings := node.masterSettings(ctx)
+	settings := node.masterSettings(ctx, node.o.Registrar.Client())
 	if err := node.refuseStranger(settings["brokerName"]); err != nil {
 		return nil, err
 	}
@@ -38,21 +39,39 @@ func (node *Node) dialMaster(ctx context.Context, addr string) (net.Conn, error)
 	if node.controlled != nil && node.link.is(unknownMaster) && node.o.State.Polling() {
 		return nil, errors.New("broker: it is not known yet whether the new master writes state records")
 	}
+	conn, err := node.dialHA(ctx, addr)
+	if err != nil || settings != nil || node.controlled != nil {
+		return conn, err
+	}
+	// A broker may have begun to listen since the question, and with fixed roles no handshake tells whose master it is. The
+	// shared client would only repeat its last failure to connect.
+	fresh := client.New(client.Options{Dialer: node.o.Net.Dialer, Log: node.o.Log, Credentials: node.o.Access.Credentials()})
+	defer fresh.Close()
+	if err := node.refuseStranger(node.masterSettings(ctx, fresh)["brokerName"]); err != nil {
+		return nil, errors.Join(err, conn.Close())
+	}
+	return conn, nil
+}
+
+func (node *Node) dialHA(ctx context.Context, addr string) (net.Conn, error) {
 	if addr = networks.Bracketed(addr); node.o.Net.HADialer != nil {
 		return node.o.Net.HADialer.DialContext(ctx, "tcp", addr)
 	}
 	return client.NewDialer(client.ServerLinkTimeout).DialContext(ctx, "tcp", addr)
 }
 
-// masterSettings returns nil if the master does not tell. It leaves time to connect all the same.
-func (node *Node) masterSettings(ctx context.Context) map[string]string {
-	addr := node.master()
+// masterSettings returns nil if the master does not tell. It leaves time to connect all the same. While the name
+// servers list no master it asks the last one, whose HA port the slave goes on dialling.
+func (node *Node) masterSettings(ctx context.Context, c *client.Client) map[string]string {
+	node.mu.Lock()
+	addr := node.lastMasterAddr
+	node.mu.Unlock()
 	if addr == "" {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	settings, _ := node.settingsOf(ctx, addr)
+	settings, _ := settingsOf(ctx, c, addr)
 	return settings
 }
 
@@ -126,6 +145,7 @@ func (node *Node) setMaster(addr string) (changed bool) {
 	node.mu.Lock()
 	defer node.mu.Unlock()
 	changed, node.masterAddr = node.masterAddr != addr, addr
+	node.lastMasterAddr = cmp.Or(addr, node.lastMasterAddr)
 	return changed
 }
 

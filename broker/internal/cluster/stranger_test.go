@@ -1,11 +1,15 @@
 package cluster
 
 import (
+	"context"
+	"net"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"skylark/client"
 	"skylark/codec"
 )
 
@@ -79,25 +83,48 @@ func TestSlaveKeepsItsLogWhenAStrangerHasItsMastersAddress(t *testing.T) {
 }
 
 func TestFixedSlaveKeepsItsLogWhenAStrangerHasItsMastersAddress(t *testing.T) {
-	runGroup(t, func(g *testGroup) {
-		master, slave := g.start(g.open("brokerRole=SYNC_MASTER")), g.start(g.open(fixedSlave))
-		stranger := g.startStranger("")
-		slave.MasterFound(master.addr, master.haAddr)
-		g.awaitMaster(master, slave)
-		require.NoError(g, master.createTopic("T"))
-		g.mustSend(master, "own")
-		g.requireQueue(slave, "own")
+	f := func(name string, unlisted, late bool) {
+		t.Run(name, func(t *testing.T) {
+			runGroup(t, func(g *testGroup) {
+				master, slave := g.start(g.open("brokerRole=SYNC_MASTER")), g.open(fixedSlave)
+				var starting atomic.Bool // the stranger's ports open just before the slave dials that of replication
+				slave.o.Net.HADialer = client.DialerFunc(func(ctx context.Context, network, addr string) (net.Conn, error) {
+					if starting.Swap(false) {
+						g.heal()
+					}
+					return g.dialer(slave.addr).DialContext(ctx, network, addr)
+				})
+				g.start(slave)
+				stranger := g.startStranger("")
+				slave.MasterFound(master.addr, master.haAddr)
+				g.awaitMaster(master, slave)
+				require.NoError(g, master.createTopic("T"))
+				g.mustSend(master, "own")
+				g.requireQueue(slave, "own")
 
-		g.inherit(master, stranger)
-		pass(30 * time.Second)
-		require.Empty(g, stranger.Slaves())
-		g.requireQueue(slave, "own")
+				if unlisted {
+					slave.MasterFound("", "")
+				}
+				if g.inherit(master, stranger); late {
+					g.block(slave.addr, master.addr, master.haAddr)
+					starting.Store(true)
+				}
+				pass(30 * time.Second)
+				require.Empty(g, stranger.Slaves())
+				g.requireQueue(slave, "own")
 
-		g.giveBack(master)
-		g.awaitMaster(master, slave)
-		g.mustSend(master, "next")
-		g.requireQueue(slave, "own", "next")
-	})
+				g.giveBack(master)
+				g.await("the link, which needs no name server", slave.Linked)
+				slave.MasterFound(master.addr, master.haAddr)
+				g.awaitMaster(master, slave)
+				g.mustSend(master, "next")
+				g.requireQueue(slave, "own", "next")
+			})
+		})
+	}
+	f("the name servers still list the master", false, false)
+	f("they list none", true, false)
+	f("the stranger starts between the question and the connection", false, true)
 }
 
 func TestNoticeForAnotherBrokerNameChangesNoRole(t *testing.T) {
