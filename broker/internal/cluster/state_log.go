@@ -74,13 +74,19 @@ type stateLink struct {
 	kind atomic.Int32
 	// ignoresReaders says that the master keeps no roster.
 	ignoresReaders atomic.Bool
-	// conn is the one on which the master knows this slave.
+	// conn is the one on which the master has shown its kind. A logging master knows this slave by it.
 	conn atomic.Pointer[client.Conn]
 	// anticipating keeps a late answer from overtaking a change of master.
 	anticipating sync.Mutex
 }
 
 func (s *stateLink) is(kind masterKind) bool { return masterKind(s.kind.Load()) == kind }
+
+// broken reports whether conn has ended. Another broker may answer at the master's address then.
+func (s *stateLink) broken() bool {
+	conn := s.conn.Load()
+	return conn == nil || conn.Err() != nil
+}
 
 func (s *stateLink) forgetMaster() {
 	s.kind.Store(int32(unknownMaster))
@@ -149,6 +155,7 @@ func (node *Node) askToFollow(ctx context.Context, offered bool, readers string)
 	}
 	answer, err := c.Do(ctx, addr, req)
 	if node.isOlderMember(ctx, addr, err) {
+		node.link.conn.Store(conn)
 		node.link.kind.Store(int32(polledMaster))
 		node.link.ignoresReaders.Store(true)
 		return h, errors.Join(node.o.State.Leave(), node.anticipate(addr, nil))
@@ -184,7 +191,7 @@ func (node *Node) anticipate(addr string, horizons []byte) error {
 // keepJoined is a slave's periodic work with a logging master.
 func (node *Node) keepJoined(ctx context.Context) error {
 	own, _ := node.o.State.OwnOffsets()
-	if conn := node.link.conn.Load(); conn != nil && conn.Err() == nil && len(own) == 0 &&
+	if !node.link.broken() && len(own) == 0 &&
 		node.o.State.Status().Complete && node.room.toldFull.Load() == node.diskFull() {
 		return nil
 	}

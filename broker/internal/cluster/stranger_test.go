@@ -5,10 +5,13 @@ import (
 	"net"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"skylark/broker/internal/servicetest"
+	"skylark/broker/slave"
 	"skylark/client"
 	"skylark/codec"
 )
@@ -125,6 +128,29 @@ func TestFixedSlaveKeepsItsLogWhenAStrangerHasItsMastersAddress(t *testing.T) {
 	f("the name servers still list the master", false, false)
 	f("they list none", true, false)
 	f("the stranger starts between the question and the connection", false, true)
+}
+
+func TestSlavePollsNoStrangerAtItsOlderMastersAddress(t *testing.T) {
+	servicetest.Run(t, fixedSlave, func(t *testing.T, e *servicetest.Env) {
+		master := peer{codec.ReqGetBrokerConfig: memberSettings}
+		r := newReplica(t, e, master)
+		r.sync.Store(r.newSynchronize())
+		r.MasterFound(peerAddr, "")
+		polls := func() bool {
+			return r.syncTables(t.Context(), false, func(context.Context, *slave.SlaveSynchronize) bool { return true })
+		}
+		restartWith := func(settings string) {
+			r.o.Registrar.Client().Drop(peerAddr)
+			synctest.Wait()
+			master[codec.ReqGetBrokerConfig] = settings
+		}
+		require.True(t, polls())
+		restartWith(otherName)
+		require.False(t, polls())
+		require.False(t, polls())
+		restartWith(memberSettings)
+		require.True(t, polls())
+	})
 }
 
 func TestNoticeForAnotherBrokerNameChangesNoRole(t *testing.T) {

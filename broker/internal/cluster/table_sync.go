@@ -79,7 +79,7 @@ func (node *Node) syncTables(ctx context.Context, ask bool, round polling.Round)
 	}
 	var err error
 	switch {
-	case ask || node.link.is(unknownMaster):
+	case ask || node.link.is(unknownMaster) || node.link.is(polledMaster) && node.link.broken():
 		if err = sync.OfferImported(ctx); err == nil {
 			err = node.catchUp(ctx)
 		}
