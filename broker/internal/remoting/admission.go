@@ -15,10 +15,11 @@ import (
 	"skylark/reactor/rpc"
 )
 
-// checkAddressee refuses a request about a queue's offsets if it names another broker, whose address this one has inherited.
-// The client would mix up the offsets of the two, and skip messages on both. A static topic's broker name fits any broker.
+// checkAddressee refuses a request about a queue's offsets, or one of a mirror, if it names another broker, whose address
+// this one has inherited. The sender would mix up the queues of the two. A static topic's broker name fits any broker. The
+// code must be one that a mirror does not take for a lasting refusal, after which it would go on without the answer.
 func (s *Server) checkAddressee(r *rpc.Request, row *reqtable.Row) bool {
-	if !protocol.Is(row.Code, protocol.QueueOffset) {
+	if protocol.Is(row.Code, protocol.Send) || !protocol.Is(row.Code, protocol.QueueOffset) && !fromMirror(r) {
 		return true
 	}
 	name, own := access.BorrowField(r.Cmd, codec.ExtBrokerName), s.o.Config.Broker().BrokerName

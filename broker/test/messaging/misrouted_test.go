@@ -8,6 +8,7 @@ import (
 	. "skylark/broker/internal/brokertest"
 	"skylark/codec"
 	"skylark/internal/protocol"
+	"skylark/internal/shared/insight"
 )
 
 // A client whose route is out of date reaches a broker that has inherited another one's address. The offsets of one broker
@@ -50,4 +51,19 @@ func TestOffsetsOfAnotherBrokerAreNeitherServedNorStored(t *testing.T) {
 	f("broker-a", codec.RespSuccess, 7)
 	f("", codec.RespSuccess, 7)
 	f(codec.LogicalQueueBrokerPrefix+codec.MetadataScopeGlobal, codec.RespSuccess, 7)
+}
+
+func TestMirrorOfAnotherBrokerGetsNoTables(t *testing.T) {
+	b := StartBroker(t, "")
+	f := func(broker string, mirror bool, want int) {
+		t.Helper()
+		req := codec.NewRequest(codec.ReqGetAllConsumerOffset)
+		if req.Set(codec.ExtBrokerName, broker); mirror {
+			req.SetBool(insight.FromMirror, true)
+		}
+		require.Equal(t, want, b.Do(req).Code)
+	}
+	f("another", true, codec.RespServiceNotAvailable)
+	f("broker-a", true, codec.RespSuccess)
+	f("another", false, codec.RespSuccess)
 }
