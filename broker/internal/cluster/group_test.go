@@ -348,8 +348,7 @@ func (m *testMember) serve(from reactor.Conn, req, resp *codec.Command) (err err
 		m.RuntimeInfo(info)
 		resp.Body, err = body.Encode(&body.KVTable{Table: info})
 	case codec.ReqGetBrokerConfig:
-		own := m.e.Config.Broker()
-		resp.Body = fmt.Appendf(nil, "brokerClusterName=%s\nbrokerName=%s\n", own.BrokerClusterName, own.BrokerName)
+		resp.Body = []byte(m.e.Config.Describe())
 	case codec.ReqGetAllConsumerOffset:
 		resp.Body, err = body.Encode(new(m.e.Offsets.Wrapper()))
 	case codec.ReqGetAllDelayOffset:

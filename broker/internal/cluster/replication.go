@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net"
 	"strconv"
-	"time"
 
 	"skylark/client"
 	"skylark/codec"
@@ -29,7 +28,7 @@ func (node *Node) Linked() bool {
 // dialMaster connects to the master's HA port.
 func (node *Node) dialMaster(ctx context.Context, addr string) (net.Conn, error) {
 	settings := node.masterSettings(ctx, node.o.Registrar.Client())
-	if err := node.refuseStranger(settings["brokerName"]); err != nil {
+	if err := node.refuseStranger(settings); err != nil {
 		return nil, err
 	}
 	if err := node.matchLogSize(ctx, settings["mappedFileSizeCommitLog"]); err != nil {
@@ -43,11 +42,7 @@ func (node *Node) dialMaster(ctx context.Context, addr string) (net.Conn, error)
 	if err != nil || settings != nil || node.controlled != nil {
 		return conn, err
 	}
-	// A broker may have begun to listen since the question, and with fixed roles no handshake tells whose master it is. The
-	// shared client would only repeat its last failure to connect.
-	fresh := client.New(client.Options{Dialer: node.o.Net.Dialer, Log: node.o.Log, Credentials: node.o.Access.Credentials()})
-	defer fresh.Close()
-	if err := node.refuseStranger(node.masterSettings(ctx, fresh)["brokerName"]); err != nil {
+	if err := node.refuseLateStranger(ctx); err != nil {
 		return nil, errors.Join(err, conn.Close())
 	}
 	return conn, nil
@@ -58,32 +53,6 @@ func (node *Node) dialHA(ctx context.Context, addr string) (net.Conn, error) {
 		return node.o.Net.HADialer.DialContext(ctx, "tcp", addr)
 	}
 	return client.NewDialer(client.ServerLinkTimeout).DialContext(ctx, "tcp", addr)
-}
-
-// masterSettings returns nil if the master does not tell. It leaves time to connect all the same. While the name
-// servers list no master it asks the last one, whose HA port the slave goes on dialling.
-func (node *Node) masterSettings(ctx context.Context, c *client.Client) map[string]string {
-	node.mu.Lock()
-	addr := node.lastMasterAddr
-	node.mu.Unlock()
-	if addr == "" {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
-	defer cancel()
-	settings, _ := settingsOf(ctx, c, addr)
-	return settings
-}
-
-// refuseStranger fails if the broker at the master's address has told another name than this slave's. It has inherited the
-// address, as containers do, and its log and tables must not replace the group's.
-func (node *Node) refuseStranger(name string) error {
-	own := node.o.Config.Broker().BrokerName
-	if name == "" || name == own {
-		return nil
-	}
-	node.link.forgetMaster()
-	return fmt.Errorf("broker: the address of the master of %q belongs to a broker of %q now", own, name)
 }
 
 // logFileKey is the entry of the runtime information with the size that log files really have.

@@ -85,6 +85,48 @@ func TestSlaveKeepsItsLogWhenAStrangerHasItsMastersAddress(t *testing.T) {
 	}
 }
 
+func TestSlaveKeepsItsLogWhenANamesakeOfAnotherClusterHasItsMastersAddress(t *testing.T) {
+	runGroup(t, func(g *testGroup) {
+		members := g.elect(quorum, quorum, quorum)
+		old, slaves := members[0], members[1:3]
+		require.NoError(g, old.createTopic("T"))
+		g.mustSend(old, "own")
+
+		namesake := g.open(elected + "brokerClusterName=other\n")
+		g.block(namesake.addr, controllerAddr) // it has controllers of its own
+		require.NoError(g, g.start(namesake).elect(g.T, 9))
+		for range 20 {
+			g.mustSend(namesake, "foreign")
+		}
+		for _, s := range slaves {
+			g.requireQueue(s, "own")
+			g.block(s.addr, controllerAddr)
+		}
+		g.inherit(old, namesake)
+		pass(30 * time.Second)
+		require.Empty(g, namesake.Slaves())
+		for _, s := range slaves {
+			g.requireQueue(s, "own")
+		}
+	})
+}
+
+// Releases up to 0.2.0 did not mind such a group, and its log is still copied.
+func TestSlaveWithoutSharedStateFollowsAMasterOfAnotherClusterName(t *testing.T) {
+	runGroup(t, func(g *testGroup) {
+		master, slave := g.start(g.open("brokerRole=SYNC_MASTER")), g.start(g.open(fixedSlave+"brokerClusterName=other"))
+		slave.MasterFound(master.addr, master.haAddr)
+		for _, text := range []string{"first", "after a new connection"} {
+			g.await("the link", func() bool { return slave.Linked() && len(master.Slaves()) == 1 })
+			g.mustSend(master, text)
+			g.part(slave)
+			g.await("the link's end", func() bool { return !slave.Linked() })
+			g.heal()
+		}
+		g.requireQueue(slave, "first", "after a new connection")
+	})
+}
+
 func TestFixedSlaveKeepsItsLogWhenAStrangerHasItsMastersAddress(t *testing.T) {
 	f := func(name string, unlisted, late bool) {
 		t.Run(name, func(t *testing.T) {
