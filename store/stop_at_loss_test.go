@@ -205,6 +205,29 @@ func TestReplicaSuppliesItsPartOfATombstoneForSeveralRecords(t *testing.T) {
 	}
 }
 
+// A read may have seen the tombstone just before the repair, and report it afterwards.
+func TestTombstoneThatIsReportedAfterItsRepairHoldsNobodyUp(t *testing.T) {
+	for _, lost := range []int{4, 8, 12} {
+		synctest.Test(t, func(t *testing.T) {
+			sp := newSpecimen(t, 40, nil)
+			bury(t, sp.stopped, extent(sp.messages[lost]))
+			q, r := &quorum{logs: []string{sp.log(t)}}, reader{}
+			q.up.Store(true)
+			buried := base.Range{From: extent(sp.messages[4]).From, To: extent(sp.messages[12]).To}
+			bury(t, sp.killed, buried)
+			s := q.start(t, sp.killed)
+			elapse(recovery.MaxRestoreDelay)
+
+			s.repairs.NoteDispatch(buried)
+			r.readFor(s, specimenQueues[0], recovery.ReplicaTimeout)
+			require.Equal(t, reader{at: 10, count: 9}, r, "the replica lacks message %d", lost)
+			elapse(recovery.MaxRestoreDelay)
+			require.False(t, s.AwaitsQueueEnds())
+			require.Equal(t, fmt.Sprint(buried.Len()-extent(sp.messages[lost]).Len()), s.RuntimeInfo()["restoredLogBytes"])
+		})
+	}
+}
+
 // Nobody reads on a slave, so nothing else asks for the records one by one.
 func TestRecoveredDamageIsSettledRecordByRecord(t *testing.T) {
 	for _, lost := range []int{4, 5, 6} {

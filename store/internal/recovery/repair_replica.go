@@ -70,6 +70,9 @@ func (r *Repairer) noteFailure(source ReplicaSource, w wantedRange, err error) {
 	}
 	if some && !w.tombstone { // ask for its records one by one
 		err = errors.Join(err, r.awaitIn(w.Range))
+	} else if some && r.isPartlyRestored(w.Range) { // it was reported by somebody who had looked before that repair
+		defer r.settle()
+		r.takeStock(w.Range, func(int64) {})
 	}
 	if hopeless || errors.Is(err, base.ErrNoReplica) {
 		defer r.settle()
@@ -121,11 +124,22 @@ func (r *Repairer) restoreRange(source ReplicaSource, w wantedRange) error {
 	}
 }
 
-// restored ends the wait for a range that has its bytes again. Its entries come first, or consumers would skip blank ones.
+// restored ends the wait for a range that has its bytes again.
 func (r *Repairer) restored(in base.Range) error {
+	r.takeStock(in, func(size int64) {
+		r.restoredBytes.Add(size)
+		r.o.Log.Warn("damaged part of the commit log restored from a replica", "file", newLogWriter(r.o).Path(in.From),
+			"phyOffset", in.From, "sizeBytes", size)
+	})
+	return nil
+}
+
+// takeStock wants only what is still lost of a range, and first reports the size of the rest. The entries of its records
+// come before the wait ends, or consumers would skip blank ones.
+func (r *Repairer) takeStock(in base.Range, report func(intactBytes int64)) {
 	a, err := r.giveEntries(in, math.MaxInt)
 	if !r.isWanted(in) {
-		return nil // restored or cut meanwhile
+		return // restored or cut meanwhile
 	}
 	for _, d := range a.damage { // a long range is fetched again to be written, and another replica may have answered
 		a.lost = append(a.lost, record.Lost{Range: d.Range})
@@ -134,15 +148,20 @@ func (r *Repairer) restored(in base.Range) error {
 	for _, l := range a.lost {
 		size -= l.Len()
 	}
-	r.restoredBytes.Add(size)
+	report(size)
 	if err != nil { // the wait goes on, but needs no replica any more
 		r.update(in, func(w *wantedRange) { w.unexamined, w.hopeless = true, false })
 	} else {
 		r.narrow(in, a.lost)
 	}
-	r.o.Log.Warn("damaged part of the commit log restored from a replica", "file", newLogWriter(r.o).Path(in.From),
-		"phyOffset", in.From, "sizeBytes", size)
-	return nil
+}
+
+// isPartlyRestored tells whether intact records fill a range of this log, and some are messages.
+func (r *Repairer) isPartlyRestored(in base.Range) bool {
+	own := commitlog.NewReader(r.o, record.FullCheck(r.o))
+	defer own.Files.Close()
+	messages, _, whole := countRecords(own, in, math.MaxInt)
+	return whole && messages > 0
 }
 
 // giveEntries is extendQueues that also mends the entries within the queues.
