@@ -2,6 +2,7 @@ package promises
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -38,7 +39,7 @@ func newLayout(t *testing.T) layout {
 		for {
 			p, err := freeport.Find(beside...)
 			require.NoError(t, err)
-			if !recorded[rig.Local(p)] {
+			if !slices.ContainsFunc(append(beside, 0), func(d int) bool { return recorded[rig.Local(p+d)] }) {
 				return p
 			}
 		}
