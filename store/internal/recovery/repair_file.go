@@ -63,7 +63,8 @@ func (r *Repairer) restoreFile(source ReplicaSource, in base.Range) error {
 	if err != nil {
 		return err
 	}
-	return r.restored(in)
+	r.takeStock(in, true)
+	return nil
 }
 
 // fetchFile writes a replica's file to name. It returns errDamagedCopy if that has anything but intact records.

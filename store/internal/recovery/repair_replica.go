@@ -72,7 +72,7 @@ func (r *Repairer) noteFailure(source ReplicaSource, w wantedRange, err error) {
 		err = errors.Join(err, r.awaitIn(w.Range))
 	} else if some && r.isPartlyRestored(w.Range) { // it was reported by somebody who had looked before that repair
 		defer r.settle()
-		r.takeStock(w.Range, func(int64) {})
+		r.takeStock(w.Range, false)
 	}
 	if hopeless || errors.Is(err, base.ErrNoReplica) {
 		defer r.settle()
@@ -120,23 +120,14 @@ func (r *Repairer) restoreRange(source ReplicaSource, w wantedRange) error {
 			}
 			p, generation = part.To, generation+1
 		}
-		return r.restored(in)
+		r.takeStock(in, true)
+		return nil
 	}
 }
 
-// restored ends the wait for a range that has its bytes again.
-func (r *Repairer) restored(in base.Range) error {
-	r.takeStock(in, func(size int64) {
-		r.restoredBytes.Add(size)
-		r.o.Log.Warn("damaged part of the commit log restored from a replica", "file", newLogWriter(r.o).Path(in.From),
-			"phyOffset", in.From, "sizeBytes", size)
-	})
-	return nil
-}
-
-// takeStock wants only what is still lost of a range, and first reports the size of the rest. The entries of its records
-// come before the wait ends, or consumers would skip blank ones.
-func (r *Repairer) takeStock(in base.Range, report func(intactBytes int64)) {
+// takeStock wants only what is still lost of a range. If the range has just been restored, it first reports the size of the
+// rest. The entries of its records come before the wait ends, or consumers would skip blank ones.
+func (r *Repairer) takeStock(in base.Range, restored bool) {
 	a, err := r.giveEntries(in, math.MaxInt)
 	if !r.isWanted(in) {
 		return // restored or cut meanwhile
@@ -148,7 +139,11 @@ func (r *Repairer) takeStock(in base.Range, report func(intactBytes int64)) {
 	for _, l := range a.lost {
 		size -= l.Len()
 	}
-	report(size)
+	if restored {
+		r.restoredBytes.Add(size)
+		r.o.Log.Warn("damaged part of the commit log restored from a replica", "file", newLogWriter(r.o).Path(in.From),
+			"phyOffset", in.From, "sizeBytes", size)
+	}
 	if err != nil { // the wait goes on, but needs no replica any more
 		r.update(in, func(w *wantedRange) { w.unexamined, w.hopeless = true, false })
 	} else {
@@ -158,10 +153,16 @@ func (r *Repairer) takeStock(in base.Range, report func(intactBytes int64)) {
 
 // isPartlyRestored tells whether intact records fill a range of this log, and some are messages.
 func (r *Repairer) isPartlyRestored(in base.Range) bool {
-	own := commitlog.NewReader(r.o, record.FullCheck(r.o))
-	defer own.Files.Close()
-	messages, _, whole := countRecords(own, in, math.MaxInt)
+	messages, whole := r.countOwn(in, record.FullCheck(r.o))
 	return whole && messages > 0
+}
+
+// countOwn is countRecords for this log.
+func (r *Repairer) countOwn(in base.Range, check record.Check) (messages int, whole bool) {
+	own := commitlog.NewReader(r.o, check)
+	defer own.Files.Close()
+	messages, _, whole = countRecords(own, in, math.MaxInt)
+	return messages, whole
 }
 
 // giveEntries is extendQueues that also mends the entries within the queues.
@@ -250,9 +251,7 @@ func (r *Repairer) improves(copied *commitlog.Reader, w wantedRange) bool {
 	} else if messages == 0 || losses > maxLosses {
 		return false
 	}
-	own := commitlog.NewReader(r.o, record.CheckLengths)
-	defer own.Files.Close()
-	messages, _, whole = countRecords(own, w.Range, math.MaxInt)
+	messages, whole = r.countOwn(w.Range, record.CheckLengths)
 	return whole && messages == 0 // or another repair was quicker
 }
 
