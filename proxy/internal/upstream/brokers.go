@@ -87,6 +87,8 @@ func (c *Cluster) loadDirectory(string) (directory, error) {
 		}
 		next[name] = c.follow(name, old[name], claims)
 	}
+	// An address that is listed under another name has been inherited.
+	maps.DeleteFunc(next, func(_ string, b broker) bool { return !b.unlisted.IsZero() && listed[b.addr] })
 	c.namesrv.ranked.Store(new(rank(addrs, listings, next)))
 	c.followReferrals(listings)
 	c.noteBrokers(next)

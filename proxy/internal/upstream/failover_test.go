@@ -23,7 +23,8 @@ import (
 type scene struct {
 	*Cluster
 	// states has, by host, "hangs" or "vanished". Else a name server has "id host epoch" of the first member of the broker
-	// name a, and then perhaps the shares of a topic. A broker has its reason for not serving.
+	// name a, and then perhaps the shares of a topic. With "b" in front it lists b at the host old, and then the JSON of
+	// other brokers. A broker has its reason for not serving.
 	states sync.Map
 }
 
@@ -52,6 +53,9 @@ func (s *scene) DialContext(ctx context.Context, _, addr string) (net.Conn, erro
 		switch f := strings.Fields(state); {
 		case state == "hangs", state == "vanished", req.Code == codec.ReqPopMessage:
 			return nil
+		case req.Code == codec.ReqGetBrokerClusterInfo && f[0] == "b":
+			resp.Body = fmt.Appendf(nil, `{"brokerAddrTable":{"b":{"brokerAddrs":{0:"old:1"}}%s}}`, strings.Join(f[1:], ""))
+			resp.Set(liveness.MasterVersions, `{"a":{"stateVersion":3},"b":{"stateVersion":1}}`)
 		case req.Code == codec.ReqGetBrokerClusterInfo:
 			resp.Body = fmt.Appendf(nil, `{"brokerAddrTable":{"a":{"brokerAddrs":{%s:"%s:1",9:"other:1"}}}}`, f[0], f[1])
 			if len(f) > 2 {
@@ -181,6 +185,26 @@ func TestRequestsLeaveAReplacedMasterThatDoesNotPassThemOn(t *testing.T) {
 			require.False(t, s.AwaitSuccessor(ctx, "a", time.Now(), PollWait), "an error of the new master reaches the client")
 		})
 	}
+}
+
+func TestAddressThatPassesToAnotherBrokerName(t *testing.T) {
+	play(t, "its former broker is away", func(t *testing.T, s *scene) {
+		s.set(ns1, "b", ns2, "b", ns3, "b")
+		elapse(2 * time.Second)
+		_, err := s.Addr(t.Context(), "a")
+		require.Equal(t, codec.RespBrokerNotExist, Code(err))
+	})
+	play(t, "its former broker has a newer epoch", func(t *testing.T, s *scene) {
+		const listing = `b ,"a":{"brokerAddrs":{0:"new:1"}}`
+		s.set(ns1, listing, ns2, listing, ns3, listing, "old", "unaware")
+		elapse(2 * time.Second)
+		via := client.New(s.ClientOptions())
+		defer via.Close()
+		conn, err := s.Connect(t.Context(), via, "b")
+		require.NoError(t, err)
+		elapse(time.Minute)
+		require.NoError(t, conn.Err())
+	})
 }
 
 // The controllers may need a second round to elect their own leader first.

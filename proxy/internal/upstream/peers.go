@@ -35,8 +35,8 @@ const (
 
 // peer is the address of a broker that is listed, or was and still answers.
 type peer struct {
-	name   string          // of the broker
-	ctx    context.Context // ends when the peer is dropped; it and drop are guarded by peers.mu
+	name   string          // of the last broker that had the address; it, ctx and drop are guarded by peers.mu
+	ctx    context.Context // ends when the peer is dropped
 	drop   context.CancelFunc
 	health atomic.Pointer[health]
 }
@@ -84,14 +84,14 @@ func (c *Cluster) healthOf(name, addr string) *health {
 // dropReplaced closes the connections to the silent peers that d does not use. Those that a name server still lists stay
 // known as silent.
 func (c *Cluster) dropReplaced(d directory, listed map[string]bool) {
-	used := map[string]bool{}
-	for _, b := range d {
-		used[b.addr] = true
+	users := map[string]string{}
+	for name, b := range d {
+		users[b.addr] = name
 	}
 	c.peers.mu.Lock()
 	defer c.peers.mu.Unlock()
 	for addr, p := range c.peers.byAddr {
-		if used[addr] || !p.health.Load().silent {
+		if p.name = cmp.Or(users[addr], p.name); users[addr] != "" || !p.health.Load().silent {
 			continue
 		}
 		if p.disconnect(); !listed[addr] {
@@ -100,8 +100,11 @@ func (c *Cluster) dropReplaced(d directory, listed map[string]bool) {
 	}
 }
 
-// successorEpoch returns the epoch of a broker name's master if that is not at addr, or else 0.
-func (c *Cluster) successorEpoch(name, addr string) int64 {
+// successorEpoch returns the epoch of the master of a peer's group if that is not at its addr, or else 0.
+func (c *Cluster) successorEpoch(p *peer, addr string) int64 {
+	c.peers.mu.Lock()
+	name := p.name
+	c.peers.mu.Unlock()
 	b := (*c.brokers.Load())[name]
 	if !b.master || b.addr == addr {
 		return 0
@@ -117,7 +120,7 @@ func (c *Cluster) probe(addr string, p *peer) {
 	defer prober.Close()
 	for code, heard := codec.ReqCheckClientConfig, time.Now(); c.ctx.Err() == nil && c.peers.get(addr) == p; {
 		req, h, began := codec.NewRequest(code), *p.health.Load(), time.Now()
-		successor := c.successorEpoch(p.name, addr)
+		successor := c.successorEpoch(p, addr)
 		req.SetBool(liveness.NotServing, true)
 		req.Body = []byte("{}")
 		ctx, cancel := context.WithTimeout(c.ctx, silenceLimit)
