@@ -148,7 +148,9 @@ func (b *Broker) buildMirrors() (err error) {
 		Registrar: b.registrar, WakePolls: b.wakePolls, Pop: func() *pop.Service { return b.receive.Engine() },
 		Gate: forward.Options{Serve: b.server.Serve, Begun: b.inFlight.Add, Done: b.inFlight.Done,
 			Client: client.New(links), PopLinks: &links,
-			Rewrite: func(cmd *codec.Command, from reactor.Conn) *codec.Command { return b.cluster.Forwarded(cmd, from) }},
+			Rewrite: func(cmd *codec.Command, from reactor.Conn) *codec.Command {
+				return b.cluster.Forwarded(cmd, from, b.mirrors.Successor())
+			}},
 		Modes: b.modes, Horizons: b.horizons, Stale: b.stale, Commit: func() error { return b.cluster.Commit() },
 		DrainSends:  func() { b.produce.Drain() },
 		KeepLite:    b.lite.Keep,
@@ -366,6 +368,7 @@ func (b *Broker) buildRemoting(h inside.Hooks) {
 		Consume: b.consume, Receive: b.receive, Manage: b.manage, Cluster: b.cluster, Server: b.server,
 		Settings: b.remoteSettings(), Statics: b.statics, StaticQueues: b.staticQueues, Mirrors: b.mirrors, Passes: b.passes,
 		Interceptors: h.Interceptors, Access: b.access, Admit: b.admit, PageCacheBusy: h.PageCacheBusy, Retire: b.retire,
+		IsOtherBroker: b.registrar.IsOtherBroker,
 	})
 }
 

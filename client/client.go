@@ -3,17 +3,25 @@ package client
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"net"
 	"sync"
 	"time"
 
 	"skylark/codec"
+	"skylark/internal/protocol"
 	"skylark/internal/wording"
 )
 
 // Client keeps one connection for each address it has talked to.
 type Client struct {
+	*pool
+	broker string // see For
+}
+
+// pool is what a Client shares with those that For returns.
+type pool struct {
 	o      Options
 	ctx    context.Context // of all dials
 	cancel context.CancelFunc
@@ -45,10 +53,18 @@ const maxIdleSlots = 1024
 // New makes a client without connections.
 func New(o Options) *Client {
 	o.ensureDefaults()
-	c := &Client{o: o, slots: map[string]*slot{}}
+	c := &Client{pool: &pool{o: o, slots: map[string]*slot{}}}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	return c
 }
+
+// ErrOtherBroker is the error of a call whose address belongs to another broker than the one given to For.
+var ErrOtherBroker = errors.New("client: the address belongs to another broker")
+
+// For returns a client with the same connections whose requests are for a broker name. A broker of another name, which
+// may have inherited an address, does not carry them out. RocketMQ and releases up to 0.3.0 ignore the name. Requests
+// that are made on a Conn do not carry it.
+func (c *Client) For(broker string) *Client { return &Client{c.pool, broker} }
 
 // Conn gives the connection to addr (host:port), made if there is none. All who ask meanwhile wait for one
 // dial, each as long as its own ctx allows: the dial goes on for the others, at most for ConnectTimeout.
@@ -127,7 +143,10 @@ func (c *Client) Call(ctx context.Context, addr string, req *codec.Command) (*co
 		return nil, err
 	}
 	heard, began := conn.heard.Load(), time.Now()
-	answer, err := conn.Call(ctx, req)
+	answer, err := conn.Call(ctx, protocol.Addressed(req, c.broker))
+	if err == nil && c.broker != "" && answer.Get(protocol.CauseField) == string(protocol.OtherBroker) {
+		return nil, fmt.Errorf("%w: %s is not %s", ErrOtherBroker, addr, c.broker)
+	}
 	if err != nil && errors.Is(err, ErrTimeout) {
 		if silence := time.Since(began); silence >= minSilence && conn.heard.Load() == heard {
 			c.silent(conn, addr, silence)
@@ -166,7 +185,7 @@ func (c *Client) Oneway(ctx context.Context, addr string, req *codec.Command) er
 	if err != nil {
 		return err
 	}
-	return conn.Oneway(req)
+	return conn.Oneway(protocol.Addressed(req, c.broker))
 }
 
 // Drop closes the connection to addr and forgets the address.

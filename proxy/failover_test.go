@@ -38,7 +38,7 @@ func (s *system) addNewMaster(name, other string) {
 			(req.Code == codec.ReqAckMessage || req.Code == codec.ReqBatchAckMessage) && acks.Add(1) <= 2 {
 			return refusal
 		}
-		resp, err := s.admin.Call(s.Context(), addr, req.Clone())
+		resp, err := s.admin.For(other).Call(s.Context(), addr, req.Clone())
 		if err != nil {
 			return refusal
 		}
@@ -97,7 +97,7 @@ func TestFailoverLeavesNoOrderedQueueLocked(t *testing.T) {
 	}
 	first, lost, acked := pop("a", "Acks"), make(chan backend.Popped, 1), make(chan error, 1)
 	go func() { lost <- pop("b", "Pops") }()
-	_, err := s.admin.Do(t.Context(), s.addr("a"), <-arrived)
+	_, err := s.admin.For("a").Do(t.Context(), s.addr("a"), <-arrived)
 	require.NoError(t, err)
 	go func() {
 		errs := make([]error, 1)

@@ -159,11 +159,12 @@ func TestSuperUsersNewPasswordCountsWhileALaterBrokerIsDown(t *testing.T) {
 // refusals has the code that a broker refuses with, and counts the queries of topics that it has refused.
 type refusals struct{ code, topics atomic.Int32 }
 
-// addRefusingBroker registers a master that lets another broker serve, until it is given a code to refuse with.
+// addRefusingBroker registers a master that lets the broker a of another system serve, until it is given a code to
+// refuse with.
 func (s *system) addRefusingBroker(name, other string) *refusals {
 	r, addr := new(refusals), s.addr(other)
 	s.addMaster(name, func(_ *client.Conn, req *codec.Command) *codec.Command {
-		resp, err := s.admin.Call(s.Context(), addr, req.Clone())
+		resp, err := s.admin.For("a").Call(s.Context(), addr, req.Clone())
 		if refusal := int(r.code.Load()); refusal != 0 || err != nil {
 			if req.Code == codec.ReqGetTopicConfig {
 				r.topics.Add(1)

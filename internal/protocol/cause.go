@@ -24,6 +24,8 @@ const (
 	InvalidTransaction Cause = "invalidTransaction"
 	// LacksRange: a replica is sure to have no copy of a range of the log.
 	LacksRange Cause = "lacksRange"
+	// OtherBroker: the request is for a broker of another name, which had this address before.
+	OtherBroker Cause = "otherBroker"
 )
 
 // UneditedField in a response to AUTH_GET_USER says that the broker lacks the user, or the policies of a normal, enabled

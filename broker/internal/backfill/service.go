@@ -98,7 +98,7 @@ func New(o Options) *Service {
 		peers: map[string]*peer{}}
 	svc.fill.RepairIf(o.Group.Replicated)
 	o.Client.NewBody = svc.newBody
-	svc.client = client.New(o.Client)
+	svc.client = client.New(o.Client).For(o.Config.Broker().BrokerName)
 	svc.problem.Store(new(""))
 	svc.compared.Store(o.Store.MinPhyOffset() == 0)
 	return svc

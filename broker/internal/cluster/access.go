@@ -35,7 +35,7 @@ func (node *Node) isMasterConn(c *client.Conn) bool {
 	if master == "" {
 		return false
 	}
-	conn, err := node.o.Registrar.Client().Conn(node.o.Registrar.Context(), master)
+	conn, err := node.o.Registrar.GroupClient().Conn(node.o.Registrar.Context(), master)
 	return err == nil && conn == c
 }
 
@@ -64,7 +64,7 @@ func (node *Node) StartKeyExchange() {
 		}
 		ctx, cancel := context.WithTimeout(node.o.Registrar.Context(), keyWait)
 		defer cancel()
-		err := node.o.Access.ExchangeKeys(ctx, node.o.Registrar.Client(), node.master())
+		err := node.o.Access.ExchangeKeys(ctx, node.o.Registrar.GroupClient(), node.master())
 		if err == nil || client.IsResponse(err, codec.RespRequestCodeNotSupported) {
 			told, toldState = conn, state
 		}

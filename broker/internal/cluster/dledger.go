@@ -55,7 +55,7 @@ func (node *Node) reclaimRole() {
 	defer cancel()
 	req := codec.NewRequest(codec.ReqHandover)
 	codec.EncodeHeader(req, &codec.HandoverRequestHeader{To: node.Replicas().ID, WaitMillis: reclaimWait.Milliseconds()})
-	if _, err := node.o.Registrar.Client().Do(ctx, master, req); err != nil {
+	if _, err := node.o.Registrar.GroupClient().Do(ctx, master, req); err != nil {
 		node.o.Log.Info("preferredLeaderId: the master has not handed over yet", "masterAddr", master, "error", err)
 	}
 }

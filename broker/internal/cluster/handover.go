@@ -25,20 +25,23 @@ import (
 func (node *Node) initHandover() {
 	c := node.o.Config.Broker()
 	links := client.Options{Dialer: node.o.Net.Dialer, LinkTimeout: client.ServerLinkTimeout, Log: node.o.Log}
+	rewrite := func(cmd *codec.Command, from reactor.Conn) *codec.Command {
+		return node.Forwarded(cmd, from, c.BrokerName)
+	}
 	node.gate = forward.New(forward.Options{Clock: node.o.Clock, Log: node.o.BaseLog.With("part", "forward"),
-		Client: client.New(links), PopLinks: &links, Serves: node.servesAt, Rewrite: node.Forwarded,
+		Client: client.New(links), PopLinks: &links, Serves: node.servesAt, Rewrite: rewrite,
 		Master: func() bool { return !node.o.Self.IsSlave() }, Serve: node.o.Net.Server.Serve, Begun: node.o.Net.InFlight.Add,
 		Done: node.o.Net.InFlight.Done})
 	node.handover = handover.New(handover.Options{Clock: node.o.Clock, Log: node.o.BaseLog.With("part", "handover"),
-		Client: node.o.Registrar.Client(), Gate: node.gate, Cluster: c.BrokerClusterName, BrokerName: c.BrokerName,
+		Client: node.o.Registrar.GroupClient(), Gate: node.gate, Cluster: c.BrokerClusterName, BrokerName: c.BrokerName,
 		Self: func() string { return node.o.Self.Addr.Text }, Controllers: node.controllerAddrs,
 		Master: node.serving, Quiet: node.quiesce, Pause: node.pausePuts, Resume: node.o.Store.ResumePuts,
 		MaxPhyOffset: node.o.Store.MaxPhyOffset,
 		ForwardTime:  func() time.Duration { return tasks.Millis(node.o.Config.Own().HandoverForwardMillis) }})
 }
 
-// Forwarded returns what the new master gets for a client's request.
-func (node *Node) Forwarded(cmd *codec.Command, from reactor.Conn) *codec.Command {
+// Forwarded returns what the new master, whose broker name is to, gets for a client's request.
+func (node *Node) Forwarded(cmd *codec.Command, from reactor.Conn, to string) *codec.Command {
 	amended, h := cmd, &codec.PullMessageHeader{}
 	if protocol.Is(cmd.Code, protocol.QueueOffset) {
 		amended = cmd.Clone()
@@ -65,7 +68,7 @@ func (node *Node) Forwarded(cmd *codec.Command, from reactor.Conn) *codec.Comman
 			amended.Set("expressionType", sub.Data.ExpressionType)
 		}
 	}
-	return node.o.Access.DelegateAmended(cmd, amended, from.RemoteAddr().Addr())
+	return protocol.Addressed(node.o.Access.DelegateAmended(cmd, amended, from.RemoteAddr().Addr()), to)
 }
 
 // Gate returns the gate that holds and forwards requests while the master role moves.
@@ -180,7 +183,7 @@ func (node *Node) servesAt(ctx context.Context, addr string) bool {
 
 // statusAt asks a broker about its replication. It returns the zero value without an answer.
 func (node *Node) statusAt(ctx context.Context, addr string) (status body.HARuntimeInfo) {
-	answer, err := node.o.Registrar.Client().Do(ctx, addr, codec.NewRequest(codec.ReqGetBrokerHAStatus))
+	answer, err := node.o.Registrar.GroupClient().Do(ctx, addr, codec.NewRequest(codec.ReqGetBrokerHAStatus))
 	if err != nil || body.Decode(answer.Body, &status) != nil {
 		return body.HARuntimeInfo{}
 	}

@@ -41,7 +41,7 @@ func TestForwardedPullCarriesWhatTheNewMasterCannotKnow(t *testing.T) {
 				return clients.Member{Filter: sub, Broadcaster: broadcaster}
 			}
 			(&codec.PullMessageHeader{ConsumerGroup: []byte("g"), Topic: []byte("T"), SysFlag: 2}).Encode(pull)
-			got := r.Forwarded(pull, from)
+			got := r.Forwarded(pull, from, "a")
 			for _, key := range []string{"sysFlag", "subscription", "expressionType", "proxyFrowardClientId"} {
 				require.Equal(t, want[key], got.Get(key), key)
 			}
@@ -63,7 +63,7 @@ func TestForwardedPullSaysWhetherItsOffsetWasStored(t *testing.T) {
 				return clients.Member{Stored: stored}
 			}
 			(&codec.PullMessageHeader{ConsumerGroup: []byte("g"), Topic: []byte("T")}).Encode(pull)
-			require.Equal(t, want, r.Forwarded(pull, e.Connect()).Get(local.ExtForwardedStored))
+			require.Equal(t, want, r.Forwarded(pull, e.Connect(), "a").Get(local.ExtForwardedStored))
 		})
 	}
 }

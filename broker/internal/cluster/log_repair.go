@@ -110,7 +110,7 @@ func (node *Node) callAt(addr string) replicaCall {
 	return func(ctx context.Context, req *codec.Command) (*codec.Command, error) {
 		ctx, cancel := context.WithTimeout(ctx, logReadTimeout)
 		defer cancel()
-		return node.o.Registrar.Client().Call(ctx, addr, req)
+		return node.o.Registrar.GroupClient().Call(ctx, addr, req)
 	}
 }
 

@@ -206,7 +206,8 @@ func New(o Options) (*Node, error) {
 		return nil, err
 	}
 	node.initHandover()
-	node.passer = client.New(client.Options{Dialer: o.Net.Dialer, LinkTimeout: client.ServerLinkTimeout, Log: o.Log})
+	node.passer = client.New(client.Options{Dialer: o.Net.Dialer, LinkTimeout: client.ServerLinkTimeout, Log: o.Log}).
+		For(o.Config.Broker().BrokerName)
 	return node, nil
 }
 

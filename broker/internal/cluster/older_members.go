@@ -22,12 +22,11 @@ func (node *Node) isOlderMember(ctx context.Context, addr string, err error) boo
 	// Access control may hide the settings, and RocketMQ's replicas may differ in the cluster's name. Either is accepted
 	// if this replica has no state to give up, or copies that broker's log.
 	lenient := !node.o.State.HasImage() || addr == node.master() && node.Linked()
-	its, err := settingsOf(ctx, node.o.Registrar.Client(), addr)
+	its, err := settingsOf(ctx, node.o.Registrar.GroupClient(), addr)
 	if refused, ok := errors.AsType[*client.ResponseError](err); ok {
 		return lenient && refused.Code != codec.RespRequestCodeNotSupported
 	}
-	own := node.o.Config.Broker()
-	return its["brokerName"] == own.BrokerName && (lenient || its["brokerClusterName"] == own.BrokerClusterName)
+	return node.isOfGroup(its, lenient)
 }
 
 // refusedByJava reports whether err, which came from addr, is a Java master's denial of a request that it does not know.
@@ -36,7 +35,7 @@ func (node *Node) refusedByJava(ctx context.Context, addr string, err error) boo
 	if !errors.As(err, &refused) || refused.Remark == ErrNotMaster.Error() {
 		return false
 	}
-	info, err := node.o.Registrar.Client().RuntimeInfo(ctx, addr)
+	info, err := node.o.Registrar.GroupClient().RuntimeInfo(ctx, addr)
 	return err == nil && info[forwardedKey] == ""
 }
 

@@ -73,7 +73,7 @@ func (node *Node) reconnectSlave(addr string) bool {
 	req := codec.NewRequest(codec.ReqExchangeBrokerHAInfo)
 	codec.EncodeHeader(req, &codec.ExchangeHAInfoHeader{MasterHAAddress: node.o.Self.HAAddr.Text, MasterFlushOffset: &flushed,
 		MasterAddress: node.o.Self.RouteAddr()})
-	answer, err := node.o.Registrar.Client().Do(ctx, addr, req)
+	answer, err := node.o.Registrar.GroupClient().Do(ctx, addr, req)
 	if err != nil {
 		node.o.Log.Warn("not online yet: a slave does not answer", "remote", addr, "err", err)
 		return false
@@ -105,7 +105,7 @@ func (node *Node) awaitOwnOffsets(addr string) {
 	defer cancel()
 	for {
 		req := protocol.NewRequest(codec.ReqHandover, &codec.HandoverRequestHeader{Prepare: true})
-		_, err := node.o.Registrar.Client().Do(ctx, addr, req)
+		_, err := node.o.Registrar.GroupClient().Do(ctx, addr, req)
 		if err == nil || insight.IsUnsupported(err) {
 			return
 		}
@@ -128,13 +128,13 @@ func (node *Node) hasSlaveOn(host string) bool {
 // older (Java syncMetadataReverse). Offsets are never taken back to smaller ones.
 func (node *Node) recoverProgress(ctx context.Context, addr string) error {
 	get := func(code int) ([]byte, error) {
-		answer, err := node.o.Registrar.Client().Do(ctx, addr, codec.NewRequest(code))
+		answer, err := node.o.Registrar.GroupClient().Do(ctx, addr, codec.NewRequest(code))
 		if err != nil {
 			return nil, err
 		}
 		return answer.Body, nil
 	}
-	w, err := tablesync.FetchOffsets(ctx, node.o.Registrar.Client(), addr)
+	w, err := tablesync.FetchOffsets(ctx, node.o.Registrar.GroupClient(), addr)
 	if err != nil {
 		return err
 	}

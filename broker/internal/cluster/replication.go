@@ -27,8 +27,8 @@ func (node *Node) Linked() bool {
 
 // dialMaster connects to the master's HA port.
 func (node *Node) dialMaster(ctx context.Context, addr string) (net.Conn, error) {
-	settings := node.masterSettings(ctx, node.o.Registrar.Client())
-	if err := node.refuseStranger(settings); err != nil {
+	settings, err := node.masterSettings(ctx, node.o.Registrar.GroupClient())
+	if err != nil {
 		return nil, err
 	}
 	if err := node.matchLogSize(ctx, settings["mappedFileSizeCommitLog"]); err != nil {
@@ -66,7 +66,7 @@ func (node *Node) matchLogSize(ctx context.Context, setting string) error {
 		return nil
 	}
 	if own.MaxPhyOffset() > own.MinPhyOffset() { // a setting may only be staged, which is no reason to give a log up
-		info, err := node.o.Registrar.Client().RuntimeInfo(ctx, node.master())
+		info, err := node.o.Registrar.GroupClient().RuntimeInfo(ctx, node.master())
 		if err != nil || info[logFileKey] != strconv.FormatInt(size, 10) {
 			return nil
 		}
@@ -87,7 +87,7 @@ func (node *Node) masterRange(ctx context.Context) (*ha.Range, error) {
 	if addr == "" {
 		return nil, errNoMaster
 	}
-	info, err := node.o.Registrar.Client().RuntimeInfo(ctx, addr)
+	info, err := node.o.Registrar.GroupClient().RuntimeInfo(ctx, addr)
 	if err != nil {
 		return nil, err
 	}

@@ -193,7 +193,7 @@ func (node *Node) searchMaster(ctx context.Context, addr string) {
 func (node *Node) haAddrOf(ctx context.Context, addr string, timeout time.Duration) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	answer, err := node.o.Registrar.Client().Do(ctx, addr, codec.NewRequest(codec.ReqExchangeBrokerHAInfo))
+	answer, err := node.o.Registrar.GroupClient().Do(ctx, addr, codec.NewRequest(codec.ReqExchangeBrokerHAInfo))
 	if err != nil {
 		return "", err
 	}

@@ -135,7 +135,7 @@ func (node *Node) joinMaster(ctx context.Context) (end store.PhyOffset, err erro
 }
 
 func (node *Node) askToFollow(ctx context.Context, offered bool, readers string) (h FollowStateResponse, err error) {
-	addr, c := node.master(), node.o.Registrar.Client()
+	addr, c := node.master(), node.o.Registrar.GroupClient()
 	if addr == "" {
 		return h, errNoMaster
 	}
@@ -220,7 +220,7 @@ func (node *Node) giveOwnOffsets(ctx context.Context) error {
 	for key, value := range own {
 		a, err := offset.ParseShared(key, value)
 		if theirs, _ := offset.ParseShared(key, logged[key]); err == nil && a.Offset > theirs.Offset {
-			err = tablesync.GiveOffset(ctx, node.o.Registrar.Client(), node.master(), a.Group, a.Topic, a.QueueID, a.Offset)
+			err = tablesync.GiveOffset(ctx, node.o.Registrar.GroupClient(), node.master(), a.Group, a.Topic, a.QueueID, a.Offset)
 			var refused *client.ResponseError
 			if err != nil && (!errors.As(err, &refused) || refused.Code == codec.RespSystemError ||
 				refused.Code == codec.RespSystemBusy) {

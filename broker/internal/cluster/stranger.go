@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -12,32 +13,34 @@ import (
 
 // masterSettings returns nil if the master does not tell. It leaves time to connect all the same. While the name
 // servers list no master it asks the last one, whose HA port the slave goes on dialling.
-func (node *Node) masterSettings(ctx context.Context, c *client.Client) map[string]string {
+//
+// It fails if the broker there is of another group. That has inherited the address, as containers do, and its log and
+// tables must not replace this group's.
+func (node *Node) masterSettings(ctx context.Context, c *client.Client) (map[string]string, error) {
 	node.mu.Lock()
 	addr := node.lastMasterAddr
 	node.mu.Unlock()
 	if addr == "" {
-		return nil
+		return nil, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	settings, _ := settingsOf(ctx, c, addr)
-	return settings
+	its, err := settingsOf(ctx, c, addr)
+	// Only Skylark has haAckRule. Its replicas share no state if they differ in the cluster's name.
+	if its["brokerName"] != "" && !node.isOfGroup(its, its["haAckRule"] == "" || !node.o.State.HasImage()) {
+		err = fmt.Errorf("%w: %s is %q of the cluster %q", client.ErrOtherBroker, addr, its["brokerName"], its["brokerClusterName"])
+	}
+	if errors.Is(err, client.ErrOtherBroker) {
+		node.link.forgetMaster()
+		return nil, err
+	}
+	return its, nil
 }
 
-// refuseStranger fails if the broker at the master's address has told another name than this slave's. It has inherited the
-// address, as containers do, and its log and tables must not replace the group's.
-//
-// The replicas of a group may differ in the cluster's name, but Skylark's then share no state. So that name counts only
-// between a replica that has such state and a Skylark broker, which has haAckRule among its settings.
-func (node *Node) refuseStranger(its map[string]string) error {
-	own, name, cluster := node.o.Config.Broker(), its["brokerName"], its["brokerClusterName"]
-	otherCluster := cluster != own.BrokerClusterName && its["haAckRule"] != "" && node.o.State.HasImage()
-	if name == "" || name == own.BrokerName && !otherCluster {
-		return nil
-	}
-	node.link.forgetMaster()
-	return fmt.Errorf("broker: the master's address belongs to %q of the cluster %q now", name, cluster)
+// isOfGroup reports whether a broker with these settings is a replica of this group.
+func (node *Node) isOfGroup(its map[string]string, anyCluster bool) bool {
+	own := node.o.Config.Broker()
+	return its["brokerName"] == own.BrokerName && (anyCluster || its["brokerClusterName"] == own.BrokerClusterName)
 }
 
 // refuseLateStranger is for a slave that has connected although its question got no answer. A broker may have begun to
@@ -46,5 +49,6 @@ func (node *Node) refuseLateStranger(ctx context.Context) error {
 	// The shared client would only repeat its last failure to connect.
 	fresh := client.New(client.Options{Dialer: node.o.Net.Dialer, Log: node.o.Log, Credentials: node.o.Access.Credentials()})
 	defer fresh.Close()
-	return node.refuseStranger(node.masterSettings(ctx, fresh))
+	_, err := node.masterSettings(ctx, fresh.For(node.o.Config.Broker().BrokerName))
+	return err
 }

@@ -49,19 +49,25 @@ func (g *testGroup) startStranger(conf string) *testMember {
 	return m
 }
 
+// electWithMessage starts a quorum that has the message "own". Its slaves cannot reach the controller afterwards, so they go
+// on looking for their master.
+func (g *testGroup) electWithMessage() (master *testMember, slaves []*testMember) {
+	members := g.elect(quorum, quorum, quorum)
+	require.NoError(g, members[0].createTopic("T"))
+	g.mustSend(members[0], "own")
+	for _, s := range members[1:3] {
+		g.requireQueue(s, "own")
+		g.block(s.addr, controllerAddr)
+	}
+	return members[0], members[1:3:3]
+}
+
 func TestSlaveKeepsItsLogWhenAStrangerHasItsMastersAddress(t *testing.T) {
 	for name, onlyHAPort := range map[string]bool{"both ports": false, "the port of replication": true} {
 		t.Run(name, func(t *testing.T) {
 			runGroup(t, func(g *testGroup) {
-				members := g.elect(quorum, quorum, quorum)
-				old, slaves := members[0], members[1:3]
+				old, slaves := g.electWithMessage()
 				stranger := g.startStranger(elected)
-				require.NoError(g, old.createTopic("T"))
-				g.mustSend(old, "own")
-				for _, s := range slaves {
-					g.requireQueue(s, "own")
-					g.block(s.addr, controllerAddr) // so that they go on looking for the old master
-				}
 				g.inherit(old, stranger)
 				for _, s := range slaves {
 					if onlyHAPort {
@@ -76,7 +82,7 @@ func TestSlaveKeepsItsLogWhenAStrangerHasItsMastersAddress(t *testing.T) {
 				}
 
 				g.giveBack(old)
-				for _, m := range members {
+				for _, m := range append(slaves, old) {
 					g.await("the group", func() bool { return m.Ready() == nil })
 					g.requireQueue(m, "own")
 				}
@@ -87,20 +93,12 @@ func TestSlaveKeepsItsLogWhenAStrangerHasItsMastersAddress(t *testing.T) {
 
 func TestSlaveKeepsItsLogWhenANamesakeOfAnotherClusterHasItsMastersAddress(t *testing.T) {
 	runGroup(t, func(g *testGroup) {
-		members := g.elect(quorum, quorum, quorum)
-		old, slaves := members[0], members[1:3]
-		require.NoError(g, old.createTopic("T"))
-		g.mustSend(old, "own")
-
+		old, slaves := g.electWithMessage()
 		namesake := g.open(elected + "brokerClusterName=other\n")
 		g.block(namesake.addr, controllerAddr) // it has controllers of its own
 		require.NoError(g, g.start(namesake).elect(g.T, 9))
 		for range 20 {
 			g.mustSend(namesake, "foreign")
-		}
-		for _, s := range slaves {
-			g.requireQueue(s, "own")
-			g.block(s.addr, controllerAddr)
 		}
 		g.inherit(old, namesake)
 		pass(30 * time.Second)

@@ -101,7 +101,7 @@ func (node *Node) syncTables(ctx context.Context, ask bool, round polling.Round)
 // newSynchronize returns a copier for the current delivery engines.
 func (node *Node) newSynchronize() *slave.SlaveSynchronize {
 	s, t := node.o.Services.Delivery.Engines(), &node.o.Tables
-	return slave.New(slave.Options{Client: node.o.Registrar.Client(), Clock: node.o.Clock,
+	return slave.New(slave.Options{Client: node.o.Registrar.GroupClient(), Clock: node.o.Clock,
 		Log: node.o.BaseLog.With("part", "slave"), Master: node.master,
 		Topics: t.Topics, Groups: t.Groups, Offsets: t.Offsets, Modes: t.Modes, Statics: t.Statics,
 		Schedule: s.Schedule, Timer: s.Timer, LastLeader: node.controlled != nil && node.leaderReceipt() != nil,

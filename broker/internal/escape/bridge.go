@@ -76,9 +76,9 @@ func (br *Bridge) sendToAny(m *codec.Message, without ...string) error {
 	}
 	to := targets[rand.IntN(len(targets))]
 	if len(route.TopicQueueMappingByBroker) > 0 {
-		return br.sendTo(to.addr, -1, m, without...) // any logical queue that it leads
+		return br.sendTo(to, -1, m, without...) // any logical queue that it leads
 	}
-	return br.sendTo(to.addr, rand.Int32N(to.queues), m, without...)
+	return br.sendTo(to, rand.Int32N(to.queues), m, without...)
 }
 
 // target is another broker that takes messages of a topic.
@@ -104,14 +104,14 @@ func (br *Bridge) targetsIn(route *body.TopicRouteData) (list []target) {
 
 // sendTo sends a message, without some properties, to a queue of another broker. A flush or replication timeout is an error,
 // since a failover can take that copy.
-func (br *Bridge) sendTo(addr string, queueID int32, m *codec.Message, without ...string) error {
+func (br *Bridge) sendTo(to target, queueID int32, m *codec.Message, without ...string) error {
 	props := codec.RemoveProperty(nil, m.Properties, without...)
 	h := codec.SendMessageHeader{ProducerGroup: []byte(codec.InnerProducerGroup), Topic: []byte(m.Topic),
 		QueueID: queueID, SysFlag: m.SysFlag &^ hostFlags, BornTimestamp: m.BornTimestamp, Flag: m.Flag,
 		ReconsumeTimes: m.ReconsumeTimes, Properties: codec.Field{Value: props}}
 	ctx, cancel := context.WithTimeout(br.o.Registrar.Context(), callTimeout)
 	defer cancel()
-	_, err := br.o.Registrar.Client().Do(ctx, addr, client.NewSend(&h, m.Body))
+	_, err := br.o.Registrar.Client().For(to.name).Do(ctx, to.addr, client.NewSend(&h, m.Body))
 	if client.IsResponse(err, codec.RespSlaveNotAvailable) { // each further attempt would only store another copy
 		return nil
 	}

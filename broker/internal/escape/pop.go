@@ -48,7 +48,7 @@ func (br *Bridge) SendRevive(name pop.RecordName, m *codec.Message, without ...s
 		return fmt.Errorf("broker: no other broker of the cluster takes messages of %s and serves POP", name.Topic)
 	}
 	to := &list[name.Hash%uint64(len(list))]
-	err = br.sendTo(to.addr, int32(name.Hash>>32%uint64(to.queues)), m, without...)
+	err = br.sendTo(*to, int32(name.Hash>>32%uint64(to.queues)), m, without...)
 	if err != nil {
 		br.peerCache.mu.Lock()
 		delete(br.peerCache.targets, name.Topic)
@@ -135,8 +135,8 @@ func (br *Bridge) pullPopped(brokerName, topicName string, queueID int32, at cod
 	}
 	ctx, cancel := context.WithTimeout(br.o.Registrar.Context(), callTimeout)
 	defer cancel()
-	r, err := br.o.Registrar.Client().Pull(ctx, addr, client.PullRequest{Group: codec.ReviveGroup, Topic: topicName,
-		QueueID: queueID, QueueOffset: at, MaxMsgNums: 1})
+	r, err := br.o.Registrar.Client().For(brokerName).Pull(ctx, addr, client.PullRequest{Group: codec.ReviveGroup,
+		Topic: topicName, QueueID: queueID, QueueOffset: at, MaxMsgNums: 1})
 	switch {
 	case err != nil:
 		return nil, false, err

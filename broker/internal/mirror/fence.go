@@ -60,8 +60,7 @@ func (svc *Service) Writable(topic string) error {
 // the other cluster's mirror tells it, and refuses sends meanwhile.
 type forwarding struct {
 	addr string // "" while they are held
-	// sendsOnly is set if the broker there has another name, under which the receipts and locks of consumers would not count.
-	sendsOnly bool
+	name string // of the broker there. Under another one than here, the receipts and locks of consumers would not count.
 }
 
 // forwardTime outlasts any move.
@@ -73,10 +72,18 @@ func (svc *Service) Gate(code int) *forward.Gate {
 	if f == nil || code == codec.ReqLockBatchMQ || code == codec.ReqUnlockBatchMQ {
 		return nil
 	}
-	if f.sendsOnly && !protocol.Is(code, protocol.Send) {
+	if f.name != svc.o.Config.Broker().BrokerName && !protocol.Is(code, protocol.Send) {
 		return nil
 	}
 	return svc.gate
+}
+
+// Successor returns the name of the broker to which the gate forwards, or "".
+func (svc *Service) Successor() string {
+	if f := svc.forwarding.Load(); f != nil {
+		return f.name
+	}
+	return ""
 }
 
 // DropPops withdraws the forwarded pops of a connection that has closed.
@@ -99,7 +106,7 @@ func (svc *Service) fenceAll(c *insight.MirrorChange) error {
 	if c.Spec == nil || c.ForwardTo == svc.o.Self.RouteAddr() {
 		return invalidf("the broker to forward to is missing, or is this one")
 	}
-	svc.forwarding.Store(&forwarding{c.ForwardTo, c.Spec.Broker != svc.o.Config.Broker().BrokerName})
+	svc.forwarding.Store(&forwarding{c.ForwardTo, c.Spec.Broker})
 	if svc.gate.Hold(); c.ForwardTo != "" {
 		svc.gate.Forward(c.ForwardTo, forwardTime)
 		svc.o.WakePolls()

@@ -100,7 +100,8 @@ func (r *runner) fence(c *catalog) error {
 }
 
 func (s *source) acceptSendsFrom(ctx context.Context, addr, millis string) error {
-	_, err := s.client.Do(ctx, addr, newRequest(codec.ReqUpdateBrokerConfig, nil, []byte(sendFenceKey+"="+millis+"\n")))
+	_, err := s.client.For(s.spec.Broker).Do(ctx, addr,
+		newRequest(codec.ReqUpdateBrokerConfig, nil, []byte(sendFenceKey+"="+millis+"\n")))
 	return err
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"skylark/broker/internal/stale"
 	"skylark/codec"
+	"skylark/codec/body"
 	"skylark/internal/chans"
 	"skylark/internal/clock"
 	"skylark/internal/lightname"
@@ -152,10 +153,10 @@ func (svc *Service) await(since int64, list ...stale.Subscriber) {
 
 // awaitGroupsOf records the groups that have offsets in a topic on another broker, and lack some here. It does the
 // same for broadcasting consumers.
-func (svc *Service) awaitGroupsOf(addr string, since int64) error {
+func (svc *Service) awaitGroupsOf(other *body.BrokerData, since int64) error {
 	ctx, cancel := context.WithTimeout(svc.o.Registrar.Context(), interval)
 	defer cancel()
-	theirs, err := tablesync.FetchOffsets(ctx, svc.o.Registrar.Client(), addr)
+	theirs, err := tablesync.FetchOffsets(ctx, svc.o.Registrar.Client().For(other.BrokerName), bestAddr(other))
 	if err != nil {
 		return err
 	}
@@ -170,7 +171,7 @@ func (svc *Service) awaitGroupsOf(addr string, since int64) error {
 		}
 	}
 	svc.await(since, list...)
-	return cmp.Or(svc.oweBroadcastersOf(addr, "", since), svc.createGroupsOf(addr, groups))
+	return cmp.Or(svc.oweBroadcastersOf(other, "", since), svc.createGroupsOf(other, groups))
 }
 
 // hasArrived reports whether no queue is left in which a group lacks an offset. A hidden queue may return, and a mirror

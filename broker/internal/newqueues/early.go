@@ -6,6 +6,7 @@ import (
 	"maps"
 
 	"skylark/broker/internal/stale"
+	"skylark/codec/body"
 	"skylark/internal/shared/insight"
 )
 
@@ -25,9 +26,9 @@ func (svc *Service) askForEarly(topicCame, periodic bool) (failure error) {
 		if p.early == 0 || !p.up || p.silent && !periodic {
 			continue
 		}
-		theirs, err := svc.readersOn(bestAddr(p.data), &insight.ReadersHeader{Early: true})
+		theirs, err := svc.readersOn(p.data, &insight.ReadersHeader{Early: true})
 		if err == nil {
-			err = svc.awaitFormer(bestAddr(p.data), theirs.Former, p.early)
+			err = svc.awaitFormer(p.data, theirs.Former, p.early)
 		}
 		if p.silent = err != nil; p.silent {
 			failure = fmt.Errorf("%s: %w", name, err)
@@ -40,7 +41,7 @@ func (svc *Service) askForEarly(topicCame, periodic bool) (failure error) {
 }
 
 // awaitFormer owes all messages of the topics that began here from a time in ms on to the groups of their deleted namesakes.
-func (svc *Service) awaitFormer(addr string, former []insight.Reader, earliest int64) error {
+func (svc *Service) awaitFormer(other *body.BrokerData, former []insight.Reader, earliest int64) error {
 	var list []stale.Subscriber
 	var groups []string
 	for _, r := range former {
@@ -54,7 +55,7 @@ func (svc *Service) awaitFormer(addr string, former []insight.Reader, earliest i
 		svc.o.Stale.OweAll(list)
 		svc.o.Stale.Save()
 	}
-	return svc.createGroupsOf(addr, groups)
+	return svc.createGroupsOf(other, groups)
 }
 
 // adoptEarly does what the heartbeats of some consumers would have done here, unless this broker knows them.

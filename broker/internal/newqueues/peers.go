@@ -60,7 +60,7 @@ func (svc *Service) checkBrokers(wasAbsent bool, listed func()) (failure error) 
 		}
 		if unrelated[d.Cluster] {
 			p.behind, p.absence = false, final
-		} else if err := svc.askPeer(name, bestAddr(d), due, settled); err != nil {
+		} else if err := svc.askPeer(name, d, due, settled); err != nil {
 			failure = fmt.Errorf("%s: %w", name, err)
 		}
 	}
@@ -75,7 +75,7 @@ func (svc *Service) checkBrokers(wasAbsent bool, listed func()) (failure error) 
 
 // askPeer puts the questions that a broker has missed and, with aboutAbsence, that about the last absence in one request.
 // A refusal counts as an answer.
-func (svc *Service) askPeer(name, addr string, aboutAbsence, settled bool) error {
+func (svc *Service) askPeer(name string, other *body.BrokerData, aboutAbsence, settled bool) error {
 	p, since := svc.peers[name], int64(math.MaxInt64)
 	if p.behind {
 		since = svc.o.Stale.UnaskedSince(name)
@@ -84,7 +84,7 @@ func (svc *Service) askPeer(name, addr string, aboutAbsence, settled bool) error
 		svc.awaitEveryone()
 		since, p.absence = min(since, svc.absence.since), max(p.absence, asked)
 	}
-	err := svc.awaitGroupsOf(addr, since)
+	err := svc.awaitGroupsOf(other, since)
 	if err != nil && !client.IsResponse(err, codec.RespNoPermission) {
 		return err
 	}

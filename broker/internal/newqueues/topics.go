@@ -55,12 +55,12 @@ func (svc *Service) ask(name string, silent map[string]error) (failure error) {
 			awaited != nil && !slices.Contains(awaited, q.BrokerName) {
 			continue
 		}
-		addr := bestAddr(route.BrokerDatas[i])
+		other := route.BrokerDatas[i]
 		if silent[q.BrokerName] == nil {
-			silent[q.BrokerName] = svc.startGroupsOf(addr, name, q.ReadQueueNums)
+			silent[q.BrokerName] = svc.startGroupsOf(other, name, q.ReadQueueNums)
 		}
 		if silent[q.BrokerName] == nil {
-			silent[q.BrokerName] = svc.oweBroadcastersOf(addr, name, svc.firstStoreTime(name))
+			silent[q.BrokerName] = svc.oweBroadcastersOf(other, name, svc.firstStoreTime(name))
 		}
 		if err := silent[q.BrokerName]; err != nil {
 			failure = fmt.Errorf("%s: %w", q.BrokerName, err)
@@ -76,9 +76,9 @@ func bestAddr(d *body.BrokerData) string {
 }
 
 // startGroupsOf gives offset 0 to the groups that have an offset in some of a topic's queues on a broker, and none here.
-func (svc *Service) startGroupsOf(addr, name string, queues int32) error {
+func (svc *Service) startGroupsOf(other *body.BrokerData, name string, queues int32) error {
 	var list body.GroupList
-	resp, err := svc.call(addr, codec.ReqQueryTopicConsumeByWho, &codec.TopicRequestHeader{Topic: name})
+	resp, err := svc.call(other, codec.ReqQueryTopicConsumeByWho, &codec.TopicRequestHeader{Topic: name})
 	if err != nil {
 		return err
 	} else if err := body.Decode(resp.Body, &list); err != nil {
@@ -89,7 +89,7 @@ func (svc *Service) startGroupsOf(addr, name string, queues int32) error {
 		if insight.IsOwnGroup(group) || len(svc.o.Offsets.Offsets(group, name)) > 0 || svc.o.Stale.Consumed(group, name) {
 			continue
 		}
-		commits, err := svc.hasOffset(addr, group, name, queues)
+		commits, err := svc.hasOffset(other, group, name, queues)
 		if physical, _ := svc.ownQueues(name); commits && len(physical) == 0 { // any queue here has moved here
 			svc.await(stale.Always, stale.Subscriber{Group: group, Topic: name})
 		} else if commits {
@@ -99,20 +99,20 @@ func (svc *Service) startGroupsOf(addr, name string, queues int32) error {
 			return err
 		}
 	}
-	return svc.createGroupsOf(addr, slices.DeleteFunc(list.GroupList, func(group string) bool {
+	return svc.createGroupsOf(other, slices.DeleteFunc(list.GroupList, func(group string) bool {
 		return len(svc.o.Offsets.Offsets(group, name)) == 0
 	}))
 }
 
 // createGroupsOf copies the missing groups from another broker, so that metrics and drains see their lag. It leaves out
 // those of which that broker has only kept the offsets.
-func (svc *Service) createGroupsOf(addr string, groups []string) error {
+func (svc *Service) createGroupsOf(other *body.BrokerData, groups []string) error {
 	groups = slices.DeleteFunc(groups, func(group string) bool { return svc.o.Groups.Get(group) != nil })
 	if len(groups) == 0 || !svc.o.Config.Broker().AutoCreateSubscriptionGroup {
 		return nil
 	}
 	var theirs body.SubscriptionGroupWrapper
-	resp, err := svc.call(addr, codec.ReqGetAllSubscriptionGroupConfig, nil)
+	resp, err := svc.call(other, codec.ReqGetAllSubscriptionGroupConfig, nil)
 	if err == nil {
 		err = body.Decode(resp.Body, &theirs)
 	}
@@ -123,9 +123,9 @@ func (svc *Service) createGroupsOf(addr string, groups []string) error {
 }
 
 // hasOffset tells a group that commits from one that is only connected, as a broadcasting one is.
-func (svc *Service) hasOffset(addr, group, name string, queues int32) (bool, error) {
+func (svc *Service) hasOffset(other *body.BrokerData, group, name string, queues int32) (bool, error) {
 	for id := range min(queues, topic.MaxQueueNums) {
-		_, err := svc.call(addr, codec.ReqQueryConsumerOffset, &codec.QueryConsumerOffsetRequestHeader{ConsumerGroup: group,
+		_, err := svc.call(other, codec.ReqQueryConsumerOffset, &codec.QueryConsumerOffsetRequestHeader{ConsumerGroup: group,
 			TopicHeader: codec.TopicHeader{Logical: new(false)}, Topic: name, QueueID: id, SetZeroIfNotFound: new(false)})
 		if !client.IsResponse(err, codec.RespQueryNotFound) {
 			return err == nil, err
@@ -136,8 +136,8 @@ func (svc *Service) hasOffset(addr, group, name string, queues int32) (bool, err
 
 // oweBroadcastersOf owes the messages here from a time in ms on to the broadcasting consumers that only another broker
 // knows, in one topic or with "" in all.
-func (svc *Service) oweBroadcastersOf(addr, name string, since int64) error {
-	theirs, err := svc.readersOn(addr, &insight.ReadersHeader{Topic: name})
+func (svc *Service) oweBroadcastersOf(other *body.BrokerData, name string, since int64) error {
+	theirs, err := svc.readersOn(other, &insight.ReadersHeader{Topic: name})
 	if err != nil || len(theirs.List) == 0 {
 		return err
 	}
@@ -165,8 +165,8 @@ func (svc *Service) oweBroadcastersOf(addr, name string, since int64) error {
 	return nil
 }
 
-func (svc *Service) readersOn(addr string, h *insight.ReadersHeader) (theirs insight.Readers, err error) {
-	resp, err := svc.call(addr, codec.ReqListReaders, h)
+func (svc *Service) readersOn(other *body.BrokerData, h *insight.ReadersHeader) (theirs insight.Readers, err error) {
+	resp, err := svc.call(other, codec.ReqListReaders, h)
 	if client.IsResponse(err, codec.RespRequestCodeNotSupported) || client.IsResponse(err, codec.RespNoPermission) {
 		return theirs, nil // RocketMQ keeps no list, and with authorization it denies a request that it does not know
 	} else if err == nil {
@@ -202,8 +202,8 @@ func (svc *Service) ownQueues(name string) (physical, logical []int32) {
 	return physical, logical
 }
 
-func (svc *Service) call(addr string, code int, header any) (*codec.Command, error) {
+func (svc *Service) call(other *body.BrokerData, code int, header any) (*codec.Command, error) {
 	ctx, cancel := context.WithTimeout(svc.o.Registrar.Context(), registry.QueryTimeout)
 	defer cancel()
-	return svc.o.Registrar.Client().Do(ctx, addr, protocol.NewRequest(code, header))
+	return svc.o.Registrar.Client().For(other.BrokerName).Do(ctx, bestAddr(other), protocol.NewRequest(code, header))
 }

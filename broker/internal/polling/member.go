@@ -24,7 +24,7 @@ type Options struct {
 	Self      *local.State
 	Store     interface{ MaxPhyOffset() store.PhyOffset }
 	Registrar interface {
-		Client() *client.Client
+		GroupClient() *client.Client
 		Context() context.Context
 	}
 	Access interface {

@@ -34,7 +34,7 @@ func (m *Member) CopyUsers(ctx context.Context) bool {
 	}
 	ctx, cancel := context.WithTimeout(ctx, registry.QueryTimeout)
 	defer cancel()
-	err := m.o.Access.Sync(ctx, m.o.Registrar.Client(), master)
+	err := m.o.Access.Sync(ctx, m.o.Registrar.GroupClient(), master)
 	if err != nil && err.Error() != s.problem {
 		m.o.Log.Warn("users and policies are not copied from the master", "remote", master, "error", err)
 	}

@@ -74,7 +74,7 @@ func (r *Registrar) holder(ctx context.Context, server string) (string, error) {
 func (r *Registrar) isNamesake(ctx context.Context, addr string) (taken, proven bool) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	answer, err := r.client.Do(ctx, addr, codec.NewRequest(codec.ReqGetBrokerConfig))
+	answer, err := r.GroupClient().Do(ctx, addr, codec.NewRequest(codec.ReqGetBrokerConfig))
 	if err != nil {
 		_, refused := errors.AsType[*client.ResponseError](err)
 		return refused, false

@@ -85,6 +85,7 @@ type Registrar struct {
 	masterNamed atomic.Bool // by any name server, since the start
 	nameTaken   sync.Map    // the error of checkName, by name server
 	ownAddrs    sync.Map    // the addresses that checkName has seen this broker use
+	others      sync.Map    // the names that OtherBrokers has returned
 
 	partials      atomic.Int64 // see partialVersion
 	announcements atomic.Int64 // counts the calls of RegisterTopics
@@ -130,6 +131,9 @@ const refreshTimeout = time.Second
 
 // Client returns the client for calls to other servers. Close closes it.
 func (r *Registrar) Client() *client.Client { return r.client }
+
+// GroupClient is Client for calls to the other replicas of this broker's group.
+func (r *Registrar) GroupClient() *client.Client { return r.client.For(r.o.Config.Broker().BrokerName) }
 
 // Context returns a context that Close cancels.
 func (r *Registrar) Context() context.Context { return r.ctx }

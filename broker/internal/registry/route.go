@@ -51,7 +51,16 @@ func (r *Registrar) OtherBrokers() (map[string]*body.BrokerData, error) {
 	maps.DeleteFunc(info.BrokerAddrTable, func(name string, d *body.BrokerData) bool {
 		return d == nil || name == r.o.Config.Broker().BrokerName
 	})
+	for name := range info.BrokerAddrTable {
+		r.others.Store(name, nil)
+	}
 	return info.BrokerAddrTable, nil
+}
+
+// IsOtherBroker reports whether OtherBrokers has ever returned a name. It does not wait.
+func (r *Registrar) IsOtherBroker(name string) bool {
+	_, listed := r.others.Load(name)
+	return listed
 }
 
 // TopicsOf lists the topics of a cluster.

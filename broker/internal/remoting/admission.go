@@ -15,20 +15,32 @@ import (
 	"skylark/reactor/rpc"
 )
 
-// checkAddressee refuses a request about a queue's offsets, or one of a mirror, if it names another broker, whose address
-// this one has inherited. The sender would mix up the queues of the two. A static topic's broker name fits any broker. The
-// code must be one that a mirror does not take for a lasting refusal, after which it would go on without the answer.
+// errOtherBroker has a code that producers retry, and that a mirror does not take for a lasting refusal, after which it would
+// go on without the answer.
+var errOtherBroker = &refusal.Error{Code: codec.RespServiceNotAvailable, Cause: protocol.OtherBroker,
+	Remark: "the route is out of date: the request is for another broker"}
+
+// checkAddressee refuses a request for another broker, whose address this one has inherited. The sender would mix up the
+// queues of the two. A static topic's broker name fits any broker.
 func (s *Server) checkAddressee(r *rpc.Request, row *reqtable.Row) bool {
-	if protocol.Is(row.Code, protocol.Send) || !protocol.Is(row.Code, protocol.QueueOffset) && !fromMirror(r) {
-		return true
+	own, name := s.o.Config.Broker().BrokerName, protocol.Addressee(r.Cmd)
+	// A server's word outweighs the client's, which is a former name after a switch to a renamed mirror.
+	if name == "" && protocol.Is(row.Code, protocol.Send) {
+		name = access.BorrowField(r.Cmd, shortBrokerName)
 	}
-	name, own := access.BorrowField(r.Cmd, codec.ExtBrokerName), s.o.Config.Broker().BrokerName
+	if name == "" && protocol.Is(row.Code, protocol.Forwarded) ||
+		(name == "" || name == own) && (protocol.Is(row.Code, protocol.QueueOffset) || fromMirror(r)) {
+		name = access.BorrowField(r.Cmd, codec.ExtBrokerName)
+	}
 	if name == own || name == "" || strings.HasPrefix(name, codec.LogicalQueueBrokerPrefix) {
 		return true
 	}
-	r.ReplyError(codec.RespServiceNotAvailable, "the route is out of date: the request is for another broker than "+own)
+	result(errOtherBroker).send(r)
 	return false
 }
+
+// shortBrokerName is the field bname of a send with short names.
+const shortBrokerName = "n"
 
 // enter is the first step of package admit. A request passes all checks before the gate takes it.
 func (s *Server) enter(r *rpc.Request, row *reqtable.Row) bool {

@@ -35,6 +35,7 @@ type clientProcessor struct {
 	mirrors *mirror.Service
 	receive *receive.Service
 	static  *static.Service
+	isOther func(broker string) bool
 }
 
 // RebalanceNotifier returns a function that sends NOTIFY_CONSUMER_IDS_CHANGED (40).
@@ -141,6 +142,10 @@ func (p *clientProcessor) shareLocks(r *rpc.Request, req *lock.Request) ([]body.
 }
 
 func (p *clientProcessor) lock(r *rpc.Request, req *lock.Request) response {
+	// A client has only the queues' names to say which broker it means. RocketMQ takes any text for them.
+	if !isSharedLock(r) && slices.ContainsFunc(req.Queues, func(q body.MessageQueue) bool { return p.isOther(q.BrokerName) }) {
+		return result(errOtherBroker)
+	}
 	var err error
 	if req.Queues, err = p.shareLocks(r, req); err != nil {
 		return result(err)

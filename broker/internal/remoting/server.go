@@ -61,6 +61,8 @@ type Options struct {
 
 	Server   *rpc.Server
 	Settings *update.Settings
+	// IsOtherBroker reports whether the name servers have listed another broker of that name.
+	IsOtherBroker func(name string) bool
 	// PageCacheBusy reports that appends are stalled.
 	PageCacheBusy func() bool
 	// Interceptors run before forwarding and the role check.
@@ -82,6 +84,7 @@ func New(o Options) *Server {
 	s.Reconfigure()
 	s.addRows()
 	g := guard{&s.o}
+	s.table.Use(reqtable.Interceptor{Admit: s.checkAddressee}) // first, or a stranger's denial would pass for the addressee's
 	if o.Access.Enforced() {
 		s.table.Use(reqtable.Interceptor{Admit: g.admit, Check: g.check})
 	}
@@ -94,8 +97,7 @@ func New(o Options) *Server {
 		}
 	}
 	s.table.Use(o.Interceptors...)
-	s.table.Use(reqtable.Interceptor{Admit: s.checkAddressee}, reqtable.Interceptor{Admit: s.enter},
-		reqtable.Interceptor{Admit: s.guardVIPPort})
+	s.table.Use(reqtable.Interceptor{Admit: s.enter}, reqtable.Interceptor{Admit: s.guardVIPPort})
 	s.table.Install(o.Server)
 	o.Server.SetListener(rpc.ConnListener{Opened: s.o.Clients.Connect, Closed: s.o.Clients.Disconnect})
 	return s

@@ -87,7 +87,7 @@ func addLiteRows(t *reqtable.Table, p *pools, o *Options) {
 }
 
 func addClientRows(t *reqtable.Table, p *pools, o *Options) {
-	client := &clientProcessor{o.Clients, o.Cluster, o.Durable, o.Mirrors, o.Receive, o.StaticQueues}
+	client := &clientProcessor{o.Clients, o.Cluster, o.Durable, o.Mirrors, o.Receive, o.StaticQueues, o.IsOtherBroker}
 	heartbeats := addShared(t, codec.ReqHeartBeat, p.heartbeat, client.heartbeats())
 	heartbeats.OnLoop = true
 	addShared(t, codec.ReqUnregisterClient, p.clientManage, withHeader(client.unregister))

@@ -42,7 +42,7 @@ var wayProperties = slices.Concat(msgprop.Delays, []string{codec.PropTimerEnqueu
 type peers struct {
 	until   int64 // steady ms
 	routes  map[string][]*target
-	brokers map[string]peer // by address
+	brokers map[string]peer // by name
 }
 
 // peer says which timers a broker can take: none if there is a problem, else those that are due after lastDue.
@@ -58,15 +58,15 @@ type target struct {
 	peer
 }
 
-func (svc *Service) call(ctx context.Context, addr string, req *codec.Command) (*codec.Command, error) {
+func (svc *Service) call(ctx context.Context, broker, addr string, req *codec.Command) (*codec.Command, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	return svc.o.Registrar.Client().Do(ctx, addr, req)
+	return svc.o.Registrar.Client().For(broker).Do(ctx, addr, req)
 }
 
 // examine asks a broker. One without a timer may deliver at once, and one with other slots would miss recalls.
-func (r *round) examine(addr string) peer {
-	resp, err := r.call(r.ctx, addr, codec.NewRequest(codec.ReqGetBrokerConfig))
+func (r *round) examine(broker, addr string) peer {
+	resp, err := r.call(r.ctx, broker, addr, codec.NewRequest(codec.ReqGetBrokerConfig))
 	if err != nil {
 		return peer{problem: err}
 	}
@@ -79,7 +79,7 @@ func (r *round) examine(addr string) peer {
 	}
 	// Java with authorization denies a request that it does not know. Skylark asks for the same right as above.
 	var theirs insight.Retirement
-	if resp, err = r.call(r.ctx, addr, codec.NewRequest(codec.ReqGetRetirement)); err == nil {
+	if resp, err = r.call(r.ctx, broker, addr, codec.NewRequest(codec.ReqGetRetirement)); err == nil {
 		err = json.Unmarshal(resp.Body, &theirs)
 	} else if client.IsResponse(err, codec.RespRequestCodeNotSupported) || client.IsResponse(err, codec.RespNoPermission) {
 		err = nil
@@ -110,10 +110,10 @@ func (r *round) targets(topic string) (list []*target) {
 				addr == "" || queues <= 0 || q.Perm&codec.PermWrite == 0 {
 				continue
 			}
-			if _, known := r.peers.brokers[addr]; !known {
-				r.peers.brokers[addr] = r.examine(addr)
+			if _, known := r.peers.brokers[d.BrokerName]; !known {
+				r.peers.brokers[d.BrokerName] = r.examine(d.BrokerName, addr)
 			}
-			list = append(list, &target{topic, d.BrokerName, addr, queues, r.peers.brokers[addr]})
+			list = append(list, &target{topic, d.BrokerName, addr, queues, r.peers.brokers[d.BrokerName]})
 		}
 	}
 	slices.SortFunc(list, func(a, b *target) int { return cmp.Compare(a.name, b.name) })
@@ -179,7 +179,7 @@ func (r *round) send(to *target, rec *codec.Record, due int64) error {
 		DefaultTopic: []byte(codec.AutoCreateTopicKey), DefaultTopicQueueNums: to.queues,
 		QueueID: int32(waiting.Number(rec, codec.PropRealQueueID)) % to.queues, SysFlag: rec.SysFlag &^ ownFlags, Flag: rec.Flag,
 		BornTimestamp: rec.BornTimestamp, ReconsumeTimes: rec.ReconsumeTimes, Properties: codec.Field{Value: props}}
-	_, err := r.call(r.ctx, to.addr, client.NewSend(&h, rec.Body))
+	_, err := r.call(r.ctx, to.name, to.addr, client.NewSend(&h, rec.Body))
 	switch refused, answered := errors.AsType[*client.ResponseError](err); {
 	case err == nil:
 		return nil
@@ -224,7 +224,7 @@ func (svc *Service) Recall(topic string, due int64, handle func(broker string) s
 			if d.MasterAddr() == "" {
 				return failed(d.BrokerName, errors.New("it has no master"))
 			}
-			if _, err := svc.call(ctx, d.MasterAddr(), req); err != nil {
+			if _, err := svc.call(ctx, d.BrokerName, d.MasterAddr(), req); err != nil {
 				return failed(d.BrokerName, err)
 			}
 			return nil

@@ -176,7 +176,7 @@ func (svc *Service) call(topic, broker string, req *codec.Command) (*codec.Comma
 	defer cancel()
 	for _, b := range route.BrokerDatas {
 		if addr := b.BrokerAddrs[codec.MasterID]; b.BrokerName == broker && addr != "" {
-			return svc.o.Registrar.Client().Call(ctx, addr, req)
+			return svc.o.Registrar.Client().For(broker).Call(ctx, addr, req)
 		}
 	}
 	return nil, wording.Errorf("%s, which has a part of the static topic %s, has no master", broker, topic)

@@ -67,3 +67,26 @@ func TestMirrorOfAnotherBrokerGetsNoTables(t *testing.T) {
 	f("broker-a", true, codec.RespSuccess)
 	f("another", false, codec.RespSuccess)
 }
+
+// The topic may be unread on this broker, or of another cluster, and a key's messages would be in two queues.
+func TestSendsForAnotherBrokerAreNotStored(t *testing.T) {
+	b := StartBroker(t, "")
+	f := func(named, forwardedTo string, want int) {
+		t.Helper()
+		for _, code := range []int{codec.ReqSendMessage, codec.ReqSendMessageV2} {
+			req := codec.NewRequest(code)
+			h := codec.SendMessageHeader{ProducerGroup: []byte("pg"), Topic: []byte("T"), BrokerName: []byte(named),
+				DefaultTopic: []byte(codec.AutoCreateTopicKey), DefaultTopicQueueNums: 1}
+			h.Encode(req)
+			req.Body = []byte(named + ">" + forwardedTo)
+			answer := b.Do(protocol.Addressed(req, forwardedTo))
+			require.Equal(t, want, answer.Code, "request %d for %s: %s", code, req.Body, answer.Remark)
+		}
+	}
+	f("another", "", codec.RespServiceNotAvailable)
+	f("", "another", codec.RespServiceNotAvailable)
+	f("broker-a", "another", codec.RespServiceNotAvailable)
+	f("broker-a", "", codec.RespSuccess)
+	f("former", "broker-a", codec.RespSuccess)
+	b.RequireQueue("T", 0, "broker-a>", "broker-a>", "former>broker-a", "former>broker-a")
+}

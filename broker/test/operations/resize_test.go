@@ -368,6 +368,39 @@ func TestRetireKeepsWhatNoBrokerConfirms(t *testing.T) {
 	})
 }
 
+func TestQueueOfAnotherBrokerIsNotLocked(t *testing.T) {
+	twoBrokers(t, "", func(f *fleet) {
+		Elapse(time.Minute)
+		own, theirs := body.MessageQueue{Topic: "T", BrokerName: "broker-a"}, body.MessageQueue{Topic: "T", BrokerName: "broker-b"}
+		answer := f.a.CallJSON(codec.ReqLockBatchMQ, nil,
+			&body.LockBatchRequestBody{ConsumerGroup: "g", ClientID: "c", MQSet: []body.MessageQueue{theirs}})
+		require.Equal(f, codec.RespServiceNotAvailable, answer.Code)
+		require.Equal(f, []body.MessageQueue{own}, f.a.Lock("g", "c", own))
+	})
+}
+
+func TestRetirePassesNothingToAStrangerAtItsTakersAddress(t *testing.T) {
+	twoBrokers(t, "", func(f *fleet) {
+		f.must("broker join", "name=broker-b grace=0s")
+		f.a.MustSend("T", 0, TimedProps("t", time.Minute), "timer")
+		topics := f.b.Topics.Wrapper().TopicConfigTable
+		f.b.Stop()
+		s := f.setup
+		s.FS, s.Conf = vfs.NewMem(), "brokerName=stranger\nmappedFileSizeTimerLog=65536\n"+ACLConf
+		stranger := Start(f.T, s)
+		stranger.CreateTopic("T", 1, 6)
+		var table body.RegisterBrokerBody
+		table.TopicConfigSerializeWrapper.TopicConfigTable = topics
+		Permitted(f, f.a.DialTo(fleetNamesrv, client.Options{}).CallJSON(codec.ReqRegisterBroker,
+			&codec.RegisterBrokerRequestHeader{BrokerName: "broker-b", BrokerAddr: stranger.AdvertisedAddr(),
+				HAServerAddr: stranger.AdvertisedAddr(), ClusterName: "DefaultCluster"}, &table))
+		f.fails("broker retire", "name=broker-a grace=0s wait=2s", "T (delayed: 1)", "belongs to another broker")
+		Elapse(time.Minute)
+		require.Equal(f, []string{"timer"}, Texts(f.a.All("T", 0)))
+		require.Empty(f, stranger.All("T", 0))
+	})
+}
+
 // New messages get the offsets of those that were passed on.
 func TestRetiredBrokerReturnsWithAnEmptyLog(t *testing.T) {
 	twoBrokers(t, "", func(f *fleet) {

@@ -285,6 +285,7 @@ func (b *Backend) callOn(ctx context.Context, conn *client.Conn, c *backend.Call
 		return nil, backend.Errorf(codec.RespBrokerNotExist, "the queues of %s have moved to a broker of another name", broker)
 	}
 	caller := access.CallerOf(c.Principal)
+	protocol.To(b.cluster.Addressee(broker)).Apply(req)
 	req = b.cluster.Access.SignFor(caller, req, upstream.TakesTokens(conn))
 	if req.IsOneway() {
 		return nil, upstream.Refusal(conn.Oneway(req))

@@ -14,6 +14,7 @@ import (
 
 	"skylark/client"
 	"skylark/codec"
+	"skylark/internal/protocol"
 	"skylark/internal/shared/access"
 	"skylark/internal/shared/resperr"
 	"skylark/internal/shared/servertls"
@@ -37,6 +38,7 @@ const (
 type link struct {
 	lane      *lane
 	addr      string
+	to        protocol.Addressing
 	sock      *socket.Socket
 	ended     atomic.Bool
 	flushDue  atomic.Bool  // a goroutine is about to flush
@@ -74,8 +76,8 @@ func (l *lane) dial(addr string) (*link, error) {
 	if err != nil {
 		return nil, fmt.Errorf("connect to %s: %w", addr, err)
 	}
-	k := &link{lane: l, addr: addr, signer: s.cluster.Access.NewSigner(servertls.TakesTokens(conn)), calls: map[int32]call{},
-		abandoned: map[int32]bool{}, spare: math.MinInt32}
+	k := &link{lane: l, addr: addr, to: protocol.To(s.cluster.Addressee(l.broker)), calls: map[int32]call{},
+		signer: s.cluster.Access.NewSigner(servertls.TakesTokens(conn)), abandoned: map[int32]bool{}, spare: math.MinInt32}
 	k.sock, k.room.L = socket.New(conn, s.server.loops != nil), &k.mu
 	go func() {
 		defer context.AfterFunc(s.ctx, func() { k.close(s.ctx.Err()) })()
@@ -139,6 +141,7 @@ func (k *link) queueRequest(cmd *codec.Command, caller *access.Caller, opaque, f
 	if out.Opaque, out.Flag = opaque, flag; out.Code > math.MaxInt16 {
 		out.Type = codec.SerializeJSON
 	}
+	k.to.Apply(&out)
 	k.unsent = k.unsent.orNew()
 	k.unsent.b = k.signer.Append(k.unsent.b, caller, out)
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/protocol"
@@ -110,8 +111,8 @@ func (c *Cluster) findUser(name string) (userCopy, weight, error) {
 		return userCopy{}, unanswered, err
 	}
 	var first userCopy
-	return askBest(c, brokers, func(addr string) (userCopy, weight, error) {
-		u, w, err := c.readUser(addr, name)
+	return askBest(c, brokers, func(via *client.Client, addr string) (userCopy, weight, error) {
+		u, w, err := c.readUser(via, addr, name)
 		if err == nil && (first.user == nil || len(u.policy.Policies) > 0) {
 			first = u
 		}
@@ -119,9 +120,9 @@ func (c *Cluster) findUser(name string) (userCopy, weight, error) {
 	})
 }
 
-func (c *Cluster) readUser(addr, name string) (u userCopy, _ weight, _ error) {
+func (c *Cluster) readUser(via *client.Client, addr, name string) (u userCopy, _ weight, _ error) {
 	get := func(code int, header, into any) (unedited bool, err error) {
-		resp, err := c.own.Do(c.ctx, addr, protocol.NewRequest(code, header))
+		resp, err := via.Do(c.ctx, addr, protocol.NewRequest(code, header))
 		if err != nil {
 			return false, err
 		}

@@ -204,7 +204,8 @@ const (
 // askBest asks brokers in turn until an answer is final, and returns the first of the weightiest. Without a final one it
 // also returns an error if a broker is away or refuses, since that one may have the thing. A refusal counts more than a
 // failure to reach a broker.
-func askBest[V any](c *Cluster, brokers []string, ask func(addr string) (V, weight, error)) (best V, most weight, _ error) {
+func askBest[V any](c *Cluster, brokers []string, ask func(via *client.Client, addr string) (V, weight, error)) (best V,
+	most weight, _ error) {
 	known := *c.brokers.Load()
 	var away, refused error
 	for _, name := range known.bestFirst(brokers) {
@@ -216,7 +217,7 @@ func askBest[V any](c *Cluster, brokers []string, ask func(addr string) (V, weig
 			away = err
 			continue
 		}
-		switch value, w, err := ask(addr); {
+		switch value, w, err := ask(c.own.For(c.ownName(name)), addr); {
 		case Code(err) == codec.RespServiceNotAvailable:
 			away = err
 		case err != nil:
@@ -254,11 +255,11 @@ func (c *Cluster) Record(ctx context.Context, broker string, at codec.PhyOffset)
 	}
 	req := protocol.NewRequest(codec.ReqViewMessageByID, &codec.ViewMessageRequestHeader{Offset: at})
 	req.SetBool(protocol.HiddenTooField, true) // a consumer may still hold it
-	resp, err := conn.Call(ctx, req)
+	resp, err := conn.Call(ctx, protocol.Addressed(req, c.Addressee(broker)))
 	if err != nil {
 		return nil, Refusal(err)
 	}
-	if resp.Code == codec.RespSystemBusy {
+	if resp.Code == codec.RespSystemBusy || protocol.CauseOf(resp) == protocol.OtherBroker {
 		return nil, resperr.New(resp.Code, resp.Remark)
 	} else if protocol.CauseOf(resp) == protocol.Expired {
 		return nil, resperr.Expired(at)

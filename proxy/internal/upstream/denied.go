@@ -22,7 +22,7 @@ func (c *Cluster) relayAttempts() {
 	fanout.Range(len(brokers), len(brokers), func(i int) {
 		addr, err := c.ownAddr(ctx, brokers[i])
 		for j := 0; j < len(requests) && err == nil && ctx.Err() == nil; j++ {
-			_, _ = c.own.Do(ctx, addr, requests[j].Clone()) // the next denial repeats it
+			_, _ = c.own.For(brokers[i]).Do(ctx, addr, requests[j].Clone()) // the next denial repeats it
 		}
 	})
 }

@@ -92,7 +92,7 @@ func (c *Cluster) loadCopy(key string) (g groupCopy, err error) {
 		b.addr, b.master = addr, false
 		g.unheard = directory{broker: b}
 	}
-	g.config, err = c.own.GroupConfig(c.ctx, addr, name)
+	g.config, err = c.own.For(c.ownName(broker)).GroupConfig(c.ctx, addr, name)
 	// In another cluster, the proxy may have only the rights of a consumer. What it has learned there before stays in force.
 	if Code(err) == codec.RespNoPermission &&
 		!slices.Contains(c.brokers.Load().home(c.o.Config.Proxy().RocketMQClusterName), broker) {

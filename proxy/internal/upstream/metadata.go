@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/protocol"
@@ -209,8 +210,8 @@ func (c *Cluster) loadType(topic string) (topicKind, error) {
 		return topicKind{}, err
 	}
 	var absent error
-	kind, w, err := askBest(c, r.names, func(addr string) (topicKind, weight, error) {
-		t, err := c.own.TopicConfig(c.ctx, addr, topic)
+	kind, w, err := askBest(c, r.names, func(via *client.Client, addr string) (topicKind, weight, error) {
+		t, err := via.TopicConfig(c.ctx, addr, topic)
 		if Code(err) == codec.RespTopicNotExist {
 			absent = err
 			return topicKind{}, lacking, nil

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"skylark/client"
 	"skylark/codec"
 	"skylark/internal/shared/resperr"
 )
@@ -57,8 +58,8 @@ func (c *Cluster) namespaceHas(ctx context.Context, topic string) (bool, error) 
 	case !seen:
 		return false, nil
 	}
-	_, w, err := askBest(c, brokers, func(addr string) (none struct{}, _ weight, err error) {
-		if _, err = c.own.TopicConfig(ctx, addr, topic); Code(err) == codec.RespTopicNotExist {
+	_, w, err := askBest(c, brokers, func(via *client.Client, addr string) (none struct{}, _ weight, err error) {
+		if _, err = via.TopicConfig(ctx, addr, topic); Code(err) == codec.RespTopicNotExist {
 			return none, lacking, nil
 		}
 		return none, final, err

@@ -61,6 +61,14 @@ func (ds detours) any(match func(detour) bool) bool {
 // ownName returns the broker name here for one that clients use.
 func (c *Cluster) ownName(name string) string { return cmp.Or((*c.detours.Load())[name].target, name) }
 
+// Addressee returns the name that the broker at Addr must have.
+func (c *Cluster) Addressee(name string) string {
+	if c.IsFormerName(name) {
+		return c.ownName(name)
+	}
+	return name
+}
+
 // IsFormerName reports whether a switch has replaced a broker name. A receipt with that name would not count.
 func (c *Cluster) IsFormerName(name string) bool {
 	return c.ownName(name) != name && !(*c.detours.Load())[name].Active()
@@ -110,9 +118,9 @@ func (c *Cluster) dialerFor(ctx context.Context, addr string) (client.Dialer, er
 // loadDialer asks a broker how it connects to its source. A name server must not be able to turn TLS off.
 func (c *Cluster) loadDialer(key string) (client.Dialer, error) {
 	source, target, _ := strings.Cut(key, " ")
-	dialer, _, err := askBest(c, []string{target}, func(addr string) (client.Dialer, weight, error) {
+	dialer, _, err := askBest(c, []string{target}, func(via *client.Client, addr string) (client.Dialer, weight, error) {
 		var list insight.MirrorList
-		resp, err := c.own.Do(c.ctx, addr, codec.NewRequest(codec.ReqListMirrors))
+		resp, err := via.Do(c.ctx, addr, codec.NewRequest(codec.ReqListMirrors))
 		if err == nil {
 			err = json.Unmarshal(resp.Body, &list)
 		}
