@@ -253,11 +253,12 @@ func (b *broadcaster) rebalance() {
 		}
 		next := q.next
 		if to := b.route(); !q.hasOffset && to != nil {
-			ctx, cancel := context.WithTimeout(context.Background(), callTimeout)
-			end, err := b.client.MaxOffset(ctx, to.addr(), topic, id)
-			cancel()
-			next, b.master = end, nil
-			b.locked(func() { q.hasOffset = err == nil })
+			end := b.callAt(to, request(codec.ReqGetMaxOffset,
+				&codec.GetMaxOffsetRequestHeader{Topic: topic, QueueID: id, Committed: true}, nil))
+			if b.master = nil; succeeded(end) {
+				next = offsetIn(end)
+			}
+			b.locked(func() { q.hasOffset = succeeded(end) })
 		}
 		if now := time.Now().UnixMilli(); q.hasOffset {
 			b.session.note("takes queue %d at %d", id, next)

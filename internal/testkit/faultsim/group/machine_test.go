@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/netip"
 	"path"
+	"sync/atomic"
 	"testing/synctest"
 	"time"
 
@@ -35,7 +36,9 @@ type machine struct {
 	disk     *vfs.MemFS
 	dark     bool // it has no power, so it does not even refuse connections; guarded by network.mu
 	boots    int
-	process  *process // nil while it is down
+	process  *process    // nil while it is down
+	settings string      // in place of the rig's
+	lent     atomic.Bool // the stranger listens at its address
 }
 
 func (m *machine) String() string { return m.name }
@@ -135,6 +138,7 @@ func (p *process) newEngine(o reactor.Options) reactor.Engine {
 // start runs the machine's server on what its disk holds.
 func (m *machine) start() {
 	m.rig.note("start %v", m)
+	m.rig.stranger.giveBack(m)
 	p := m.newProcess()
 	if m.dark || m.boots == 0 {
 		m.boots++
@@ -224,6 +228,7 @@ func (m *machine) end(dark bool) {
 	})
 	if p != nil {
 		m.rig.dying.Go(func() { _ = p.close(context.Background()) })
+		m.rig.stranger.inherit(m)
 	}
 }
 

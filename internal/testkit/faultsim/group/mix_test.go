@@ -28,6 +28,7 @@ type mix struct {
 	liteTopics bool
 	deploying  bool // a group has both an orderly pull consumer and ordered pops
 	arriving   bool // consumers start late, without their rights, or as the first broadcaster of their group
+	inheriting bool // a broker of another name takes the addresses of members that are down
 }
 
 // drawMix decides each feature on its own, so that all combinations occur.
@@ -52,6 +53,7 @@ func drawMix(seed uint64) (m mix, settings string, controllers int) {
 	}
 	m = mix{limited: chance(20), compaction: chance(70), reserve: chance(70), byteLimit: chance(40),
 		retirement: chance(30), orderByKey: chance(60), broadcast: chance(60), growth: chance(50),
-		switching: chance(35), liteTopics: chance(40), deploying: chance(40), arriving: chance(50)}
+		switching: chance(35), liteTopics: chance(40), deploying: chance(40), arriving: chance(50),
+		inheriting: chance(40)}
 	return m, settings, controllers
 }

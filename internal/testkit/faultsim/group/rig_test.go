@@ -75,7 +75,8 @@ type rig struct {
 	tier            *vfs.MemFS // the object store that the brokers share
 	brokers         []*machine
 	controllers     []*machine
-	clients         *machine // where the sessions of a workload run
+	stranger        *stranger // or nil
+	clients         *machine  // where the sessions of a workload run
 	observerMachine *machine
 	observer        *session // for set-up and checks
 	sessions        []*session
@@ -205,7 +206,7 @@ func (r *rig) brokerSettings(m *machine) string {
 		addrs = append(addrs, c.addr())
 	}
 	return fmt.Sprintf("%sbrokerIP1=%v\nbrokerIP2=%[2]v\ncontrollerAddr=%s\n%s", commonSettings, m.ip,
-		strings.Join(addrs, ";"), r.settings)
+		strings.Join(addrs, ";"), cmp.Or(m.settings, r.settings))
 }
 
 func (r *rig) controllerSettings(m *machine) string {
@@ -218,6 +219,9 @@ func (r *rig) controllerSettings(m *machine) string {
 }
 
 func (r *rig) close() {
+	if r.stranger != nil {
+		r.stranger.end(false)
+	}
 	for _, m := range r.servers() {
 		m.end(false)
 	}

@@ -148,7 +148,9 @@ func (w *world) setUp() {
 }
 
 func (w *world) simulate() {
-	w.setUp()
+	if w.setUp(); w.inheriting {
+		w.startStranger()
+	}
 	for range episodes {
 		w.episode(w.chooseFaults())
 		if w.has(expiring) {

@@ -70,12 +70,12 @@ func (s *session) asked(conn *client.Conn, req *codec.Command) *codec.Command {
 
 func (s *session) note(format string, args ...any) { s.rig.write(s.name, fmt.Sprintf(format, args...)) }
 
-// callFor returns nil if no answer came.
+// callFor returns nil if no answer came, or only one of the stranger that says nothing about this group.
 func (s *session) callFor(limit time.Duration, m *machine, req *codec.Command) *codec.Command {
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
-	answer, err := s.client.Call(ctx, m.addr(), req)
-	if err != nil {
+	answer, err := s.client.Call(ctx, m.addr(), addressed(m, req))
+	if err != nil || m.lent.Load() && !mustRefuse(req.Code) {
 		return nil
 	}
 	return answer
@@ -95,7 +95,7 @@ func (s *session) begin(m *machine, req *codec.Command) func() *codec.Command {
 func (s *session) oneway(m *machine, req *codec.Command) {
 	ctx, cancel := context.WithTimeout(context.Background(), callTimeout)
 	defer cancel()
-	_ = s.client.Oneway(ctx, m.addr(), req) // it promises nothing
+	_ = s.client.Oneway(ctx, m.addr(), addressed(m, req)) // it promises nothing
 }
 
 // route returns the broker that the session takes for the master, or nil.
