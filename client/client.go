@@ -63,7 +63,7 @@ var ErrOtherBroker = errors.New("client: the address belongs to another broker")
 
 // For returns a client with the same connections whose requests are for a broker name. A broker of another name, which
 // may have inherited an address, does not carry them out. RocketMQ and releases up to 0.3.0 ignore the name. Requests
-// that are made on a Conn do not carry it.
+// that are made on a Conn do not carry it. Closing either client closes both.
 func (c *Client) For(broker string) *Client { return &Client{c.pool, broker} }
 
 // Conn gives the connection to addr (host:port), made if there is none. All who ask meanwhile wait for one

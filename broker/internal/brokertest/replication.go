@@ -97,6 +97,9 @@ type OldMaster struct {
 func (o *OldMaster) Setup(conf string) Setup {
 	var b *Broker
 	admit := func(r *rpc.Request, _ *reqtable.Row) bool {
+		if o.Refusal.Load() != 0 {
+			r.Cmd.Remark = "" // it knows no addressee either
+		}
 		switch code := int(o.Refusal.Load()); {
 		case r.Cmd.Code == codec.ReqFollowState && code != 0:
 			o.Refused.Add(1)

@@ -28,7 +28,8 @@ func (node *Node) masterSettings(ctx context.Context, c *client.Client) (map[str
 	its, err := settingsOf(ctx, c, addr)
 	// Only Skylark has haAckRule. Its replicas share no state if they differ in the cluster's name.
 	if its["brokerName"] != "" && !node.isOfGroup(its, its["haAckRule"] == "" || !node.o.State.HasImage()) {
-		err = fmt.Errorf("%w: %s is %q of the cluster %q", client.ErrOtherBroker, addr, its["brokerName"], its["brokerClusterName"])
+		err = fmt.Errorf("%w: %s is %q of the cluster %q", client.ErrOtherBroker, addr, its["brokerName"],
+			its["brokerClusterName"])
 	}
 	if errors.Is(err, client.ErrOtherBroker) {
 		node.link.forgetMaster()

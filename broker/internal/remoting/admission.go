@@ -15,8 +15,8 @@ import (
 	"skylark/reactor/rpc"
 )
 
-// errOtherBroker has a code that producers retry, and that a mirror does not take for a lasting refusal, after which it would
-// go on without the answer.
+// errOtherBroker has a code that a mirror does not take for a lasting refusal, after which it would go on without an
+// answer.
 var errOtherBroker = &refusal.Error{Code: codec.RespServiceNotAvailable, Cause: protocol.OtherBroker,
 	Remark: "the route is out of date: the request is for another broker"}
 
@@ -24,12 +24,7 @@ var errOtherBroker = &refusal.Error{Code: codec.RespServiceNotAvailable, Cause: 
 // queues of the two. A static topic's broker name fits any broker.
 func (s *Server) checkAddressee(r *rpc.Request, row *reqtable.Row) bool {
 	own, name := s.o.Config.Broker().BrokerName, protocol.Addressee(r.Cmd)
-	// A server's word outweighs the client's, which is a former name after a switch to a renamed mirror.
-	if name == "" && protocol.Is(row.Code, protocol.Send) {
-		name = access.BorrowField(r.Cmd, shortBrokerName)
-	}
-	if name == "" && protocol.Is(row.Code, protocol.Forwarded) ||
-		(name == "" || name == own) && (protocol.Is(row.Code, protocol.QueueOffset) || fromMirror(r)) {
+	if (name == "" || name == own) && countsBrokerName(r, row.Code, name != "") {
 		name = access.BorrowField(r.Cmd, codec.ExtBrokerName)
 	}
 	if name == own || name == "" || strings.HasPrefix(name, codec.LogicalQueueBrokerPrefix) {
@@ -39,8 +34,17 @@ func (s *Server) checkAddressee(r *rpc.Request, row *reqtable.Row) bool {
 	return false
 }
 
-// shortBrokerName is the field bname of a send with short names.
-const shortBrokerName = "n"
+// countsBrokerName reports whether a request's field bname must fit. addressed means that a server has named this broker.
+func countsBrokerName(r *rpc.Request, code int, addressed bool) bool {
+	switch {
+	case protocol.Is(code, protocol.Send): // Java repeats an asynchronous send at another broker, with the first one's name
+		return false
+	case protocol.Is(code, protocol.QueueOffset), fromMirror(r):
+		return true
+	}
+	// After a switch to a mirror of another name, a proxy passes on requests with the former one.
+	return !addressed && protocol.Is(code, protocol.Forwarded)
+}
 
 // enter is the first step of package admit. A request passes all checks before the gate takes it.
 func (s *Server) enter(r *rpc.Request, row *reqtable.Row) bool {

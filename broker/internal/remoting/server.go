@@ -65,7 +65,7 @@ type Options struct {
 	IsOtherBroker func(name string) bool
 	// PageCacheBusy reports that appends are stalled.
 	PageCacheBusy func() bool
-	// Interceptors run before forwarding and the role check.
+	// Interceptors run before the broker's own.
 	Interceptors []reqtable.Interceptor
 }
 
@@ -84,7 +84,9 @@ func New(o Options) *Server {
 	s.Reconfigure()
 	s.addRows()
 	g := guard{&s.o}
-	s.table.Use(reqtable.Interceptor{Admit: s.checkAddressee}) // first, or a stranger's denial would pass for the addressee's
+	s.table.Use(o.Interceptors...)
+	// Before access control, or a stranger's denial would pass for that of the broker that was meant.
+	s.table.Use(reqtable.Interceptor{Admit: s.checkAddressee})
 	if o.Access.Enforced() {
 		s.table.Use(reqtable.Interceptor{Admit: g.admit, Check: g.check})
 	}
@@ -96,7 +98,6 @@ func New(o Options) *Server {
 			row.Reject = s.limit
 		}
 	}
-	s.table.Use(o.Interceptors...)
 	s.table.Use(reqtable.Interceptor{Admit: s.enter}, reqtable.Interceptor{Admit: s.guardVIPPort})
 	s.table.Install(o.Server)
 	o.Server.SetListener(rpc.ConnListener{Opened: s.o.Clients.Connect, Closed: s.o.Clients.Disconnect})

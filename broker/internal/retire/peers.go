@@ -183,6 +183,8 @@ func (r *round) send(to *target, rec *codec.Record, due int64) error {
 	switch refused, answered := errors.AsType[*client.ResponseError](err); {
 	case err == nil:
 		return nil
+	case errors.Is(err, client.ErrOtherBroker):
+		to.problem = err
 	case !answered || client.IsStored(refused.Code):
 		r.uncertain[to.addr] = uncertainSend{err, clock.Steady(r.o.Clock) + uncertainPause.Milliseconds()}
 	case refused.Code != codec.RespMessageIllegal: // a rate limit, for one

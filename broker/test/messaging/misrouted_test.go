@@ -69,7 +69,7 @@ func TestMirrorOfAnotherBrokerGetsNoTables(t *testing.T) {
 }
 
 // The topic may be unread on this broker, or of another cluster, and a key's messages would be in two queues.
-func TestSendsForAnotherBrokerAreNotStored(t *testing.T) {
+func TestSendThatAServerMeantForAnotherBrokerIsNotStored(t *testing.T) {
 	b := StartBroker(t, "")
 	f := func(named, forwardedTo string, want int) {
 		t.Helper()
@@ -83,10 +83,9 @@ func TestSendsForAnotherBrokerAreNotStored(t *testing.T) {
 			require.Equal(t, want, answer.Code, "request %d for %s: %s", code, req.Body, answer.Remark)
 		}
 	}
-	f("another", "", codec.RespServiceNotAvailable)
 	f("", "another", codec.RespServiceNotAvailable)
 	f("broker-a", "another", codec.RespServiceNotAvailable)
-	f("broker-a", "", codec.RespSuccess)
+	f("failed", "", codec.RespSuccess) // Java's asynchronous producer repeats a send as it is
 	f("former", "broker-a", codec.RespSuccess)
-	b.RequireQueue("T", 0, "broker-a>", "broker-a>", "former>broker-a", "former>broker-a")
+	b.RequireQueue("T", 0, "failed>", "failed>", "former>broker-a", "former>broker-a")
 }

@@ -32,9 +32,12 @@ type lane struct {
 
 // connect returns the link to the broker's present address.
 func (l *lane) connect() (*link, error) {
+	name := l.session.cluster.Addressee(l.broker)
 	addr, err := l.session.cluster.Addr(l.session.ctx, l.broker)
 	if err != nil {
 		return nil, err
+	} else if l.session.cluster.Addressee(l.broker) != name { // a switch has ended meanwhile, and a link keeps its name
+		return l.connect()
 	}
 	maps.DeleteFunc(l.links, func(_ string, k *link) bool { return k.ended.Load() })
 	if k := l.links[addr]; k != nil {
@@ -43,7 +46,7 @@ func (l *lane) connect() (*link, error) {
 	if addr == l.failedAddr && time.Since(l.failedAt) < redialPause {
 		return nil, l.failure
 	}
-	k, err := l.dial(addr)
+	k, err := l.dial(name, addr)
 	if err != nil {
 		l.failure, l.failedAddr, l.failedAt = err, addr, time.Now()
 		return nil, err

@@ -70,13 +70,13 @@ var started = time.Now()
 // uptime is a monotonic clock that fits into a word.
 func uptime() time.Duration { return time.Since(started) }
 
-func (l *lane) dial(addr string) (*link, error) {
+func (l *lane) dial(name, addr string) (*link, error) {
 	s := l.session
 	conn, life, err := s.cluster.Dial(s.ctx, addr)
 	if err != nil {
 		return nil, fmt.Errorf("connect to %s: %w", addr, err)
 	}
-	k := &link{lane: l, addr: addr, to: protocol.To(s.cluster.Addressee(l.broker)), calls: map[int32]call{},
+	k := &link{lane: l, addr: addr, to: protocol.To(name), calls: map[int32]call{},
 		signer: s.cluster.Access.NewSigner(servertls.TakesTokens(conn)), abandoned: map[int32]bool{}, spare: math.MinInt32}
 	k.sock, k.room.L = socket.New(conn, s.server.loops != nil), &k.mu
 	go func() {

@@ -18,7 +18,7 @@
 //   - brokers and controllers are paused, stopped, killed, isolated or wiped, or lose their power;
 //   - the master hands over, or a controller is replaced;
 //   - the master of another group, with topics of the same names, listens at the address of a broker that is down. Clients
-//     name their broker as Java 5 does, and believe that master's answers to their messaging requests, except locks;
+//     name their broker as Java 5 does, and believe that master's answers to consumers, except its locks;
 //   - a broker stays away until its log has expired on the others, or one disk or all are full;
 //   - the master fails while it moves retries to another kind of consumer, or deletes idle lite topics;
 //   - the tier loses objects, which come back from a backup;

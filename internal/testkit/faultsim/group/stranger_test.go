@@ -72,7 +72,8 @@ func (s *stranger) giveBack(m *machine) {
 // addressed names the broker in the requests in which Java 5 does. A lock has the name in its body.
 func addressed(m *machine, req *codec.Command) *codec.Command {
 	switch {
-	case m.settings == strangerSettings, req.Code == codec.ReqLockBatchMQ, req.Code == codec.ReqUnlockBatchMQ:
+	case m.settings != "": // the stranger, at its own address
+	case req.Code == codec.ReqLockBatchMQ, req.Code == codec.ReqUnlockBatchMQ:
 	case req.Code == codec.ReqSendMessageV2, req.Code == codec.ReqSendBatchMessage:
 		req.Set("n", brokerName)
 	case protocol.Is(req.Code, protocol.Forwarded):
@@ -81,8 +82,9 @@ func addressed(m *machine, req *codec.Command) *codec.Command {
 	return req
 }
 
-// mustRefuse reports whether a broker promises to refuse a request that names another. For locks it needs name servers,
-// which the simulation lacks.
+// mustRefuse reports whether a broker promises to refuse a client's request that names another. It serves sends, and for
+// locks it needs name servers, which the simulation lacks.
 func mustRefuse(code int) bool {
-	return protocol.Is(code, protocol.Forwarded) && code != codec.ReqLockBatchMQ && code != codec.ReqUnlockBatchMQ
+	return protocol.Is(code, protocol.Forwarded) && !protocol.Is(code, protocol.Send) &&
+		code != codec.ReqLockBatchMQ && code != codec.ReqUnlockBatchMQ
 }
