@@ -136,7 +136,7 @@ func (w *world) longAbsence() {
 		w.mixedFaults()
 		return
 	}
-	w.await("the returned broker is ready", func() bool { return away.process.ready() == nil })
+	w.awaitCopied("the returned broker is ready", func() bool { return away.process.ready() == nil })
 	w.awaitMaster().kill()
 	master := w.expectService()
 	w.stopClients()

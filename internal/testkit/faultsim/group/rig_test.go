@@ -344,11 +344,17 @@ func (r *rig) awaitSync() (master *machine) {
 				r.runtimeInfo(m)["replicaLacks"] != ""
 		})
 	}
-	if !within(waitLimit, inSync) && !within(r.copyTimeLeft(), inSync) {
-		r.fatalf("no progress: waited %v until all brokers are in sync", waitLimit)
-	}
+	r.awaitCopied("all brokers are in sync", inSync)
 	r.note("in sync, with master %v", master)
 	return master
+}
+
+// awaitCopied is await for what needs the copy of the archives, which may be throttled.
+func (r *rig) awaitCopied(what string, done func() bool) {
+	r.t.Helper()
+	if !within(waitLimit, done) && !within(r.copyTimeLeft(), done) {
+		r.fatalf("no progress: waited %v until %s", waitLimit, what)
+	}
 }
 
 // throttled limits the copy of the archives to throttledRate bytes a second.
