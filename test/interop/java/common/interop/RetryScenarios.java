@@ -33,6 +33,7 @@ import java.util.Collections;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.concurrent.Semaphore;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicInteger;
 
@@ -41,6 +42,8 @@ import java.util.concurrent.atomic.AtomicInteger;
  * They compile against the 4.9 and the 5.x client alike.
  */
 final class RetryScenarios {
+    private static final Semaphore TRACING = new Semaphore(1);
+
     private RetryScenarios() {}
 
     static void register() {
@@ -332,10 +335,23 @@ final class RetryScenarios {
                 + e.getClass().getSimpleName();
     }
 
+    /**
+     * Starts a producer with traces once no other scenario has such clients. All of them send their
+     * traces through one client instance. One that starts while the last other one closes can get
+     * that instance after it has stopped, and then never sends a trace.
+     */
+    private static DefaultMQProducer tracedProducer(Scenario s, String traceTopic)
+            throws Exception {
+        TRACING.acquire();
+        s.later(TRACING::release);
+        DefaultMQProducer p = s.raw(Compat.traced(s.id("PID"), traceTopic));
+        p.start();
+        return p;
+    }
+
     private static String trace(Scenario s) throws Throwable {
         String t = s.topic(1), g = s.group(), tt = s.topic(1);
-        DefaultMQProducer p = s.raw(Compat.traced(s.id("PID"), tt));
-        p.start();
+        DefaultMQProducer p = tracedProducer(s, tt);
         Received c;
         DefaultMQPushConsumer pc = Compat.tracedConsumer(s, g, tt);
         pc.subscribe(t, "*");
@@ -362,8 +378,7 @@ final class RetryScenarios {
 
     private static String story(Scenario s) throws Throwable {
         String t = s.topic(1), g = s.group();
-        DefaultMQProducer p = s.raw(Compat.traced(s.id("PID"), null));
-        p.start();
+        DefaultMQProducer p = tracedProducer(s, null);
         DefaultMQPushConsumer c = Compat.tracedConsumer(s, g, null);
         c.subscribe(t, "*");
         c.setMaxReconsumeTimes(0);
@@ -380,8 +395,7 @@ final class RetryScenarios {
 
     private static String traceSystemTopic(Scenario s) throws Throwable {
         String t = s.topic(1);
-        DefaultMQProducer p = s.raw(Compat.traced(s.id("PID"), null));
-        p.start();
+        DefaultMQProducer p = tracedProducer(s, null);
         String id = s.send(p, t, "A", 1, "m").get(0);
         Received stored = s.collect(s.group(), "RMQ_SYS_TRACE_TOPIC", "*");
         until(
