@@ -72,7 +72,7 @@ test: ## Run the quick tests; PKGS=./store picks packages
 test-all: ## Run every suite, which needs root and more tools
 	CI=true $(MAKE) -k -j1 SHORT= SEEDS=200 ROUNDS=8 FUZZTIME=3s DEPLOYFLAGS=-install interop archives failover console \
 		rolling-restart RESTART='RollingRestart|ChartRollout' \
-		soak-short deploy-test disk-faults faultsim-mutations faultsim sim contract test race promises lint lint-js fuzz
+		soak-short deploy-test disk-faults faultsim-mutations faultsim sim contract test race promises lint vet-cross lint-js fuzz
 
 # Compatibility with each release: Go API, commands, flags, keys, request codes, HTTP routes and stored data.
 promises: api-promises ## Check the compatibility with each release
@@ -221,7 +221,7 @@ stall: bin/skylark
 pgo:
 	GO='$(GO)' TAGS='$(TAGS)' LDFLAGS='$(LDFLAGS)' ./scripts/pgo
 
-lint: vet-cross ## Run the formatter check, go vet and the linters
+lint: ## Run the formatter check, go vet and the linters
 	@out=$$(gofmt -l $$(git ls-files '*.go' | grep -v /testdata/)); [ -z "$$out" ] || { echo "not gofmt-ed:"; echo "$$out"; exit 1; }
 	$(GO) vet -tags '$(TAGS) interop' ./...
 	CGO_ENABLED=1 $(GO) vet -race -tags '$(TAGS) pebblegozstd' ./... # files for the race detector build too
@@ -237,6 +237,7 @@ lint-js: .ci/js/node_modules/.package-lock.json ## Check new JavaScript with ESL
 .ci/js/node_modules/.package-lock.json: .ci/js/package.json .ci/js/package-lock.json
 	cd .ci/js && npm ci --no-audit --no-fund
 
+# `make lint` checks only the types of these platforms, which needs no compiler.
 vet-cross:
 	GOOS=darwin GOARCH=arm64 $(GO) vet -gcflags='all=-dwarf=false -N -l' ./...
 	GOOS=linux GOARCH=arm64 $(GO) vet -gcflags='all=-dwarf=false -N -l' ./...
