@@ -89,25 +89,11 @@ reference: ## Generate docs/reference again
 api: ## Update the list of exported names
 	$(GO) test -vet=off $(GOFLAGS_ALL) -run TestExportedNames ./test/lint -generate
 
-# Packages that use testing/synctest, as servicetest does, get one thread. The timers of a bubble share one context of the
-# race detector, which crashes when two threads run them at once (golang/go#78156). The detector needs cgo; the tag keeps
-# pebble from using that. Tests that run go themselves do without, and so find their packages compiled.
-# test/lint only reads the source, and `make lint` runs it. The simulation of a group would take ten minutes on that one
-# thread, so it gets a few seeds. `make race SIMULATED=` runs all its tests. EXCEPT is a pattern of packages to leave out,
-# and EXCEPT_TESTS one of tests in the packages that get one thread.
-GROUP      = skylark/internal/testkit/faultsim/group
-SIMULATED ?= -run '^TestSeeds$$' -seeds 10
-RACE     = $(GO) test -p 3 -race -vet=off -timeout 60m -ldflags '-w -checklinkname=0' -tags '$(TAGS) pebblegozstd'
-IMPORTS  = $(GO) list -tags '$(TAGS)' -f '{{.ImportPath}} {{.TestImports}} {{.XTestImports}}' $(PKGS) | grep -vE '^skylark/($(EXCEPT)) '
-ONE_THREAD = -exec 'env CGO_ENABLED=0 GOMAXPROCS=1'
-race: CGO_ENABLED := 1
-# Each of the 180 test programs would otherwise sleep for a second at its end.
-race: export GORACE := atexit_sleep_ms=50
+# The simulation of a group would take ten minutes with the detector, so it gets a few seeds. `make race SIMULATED=` runs all its
+# tests. RACETIME limits the run to that many seconds.
+SIMULATED ?= -run ^TestSeeds$$ -seeds 10
 race: ## Run the tests with the race detector
-	$(IMPORTS) | awk '/synctest|servicetest|brokertest/ && $$1 != "$(GROUP)" { print $$1 }' | \
-		xargs -r $(RACE) $(ONE_THREAD) -skip '^($(EXCEPT_TESTS))$$'
-	$(IMPORTS) | awk '$$1 == "$(GROUP)" { print $$1 }' | xargs -r -I{} $(RACE) $(ONE_THREAD) {} $(SIMULATED)
-	$(IMPORTS) | awk '!/synctest|servicetest|brokertest|^skylark.test.lint / { print $$1 }' | xargs -r $(RACE) -exec 'env CGO_ENABLED=0'
+	GO='$(GO)' TAGS='$(TAGS)' SIMULATED='$(SIMULATED)' RACETIME='$(RACETIME)' ./scripts/race $(PKGS)
 
 fuzz: ## Fuzz the parsers
 	GO='$(GO)' FUZZTIME='$(FUZZTIME)' ./scripts/fuzz
