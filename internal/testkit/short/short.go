@@ -1,4 +1,4 @@
-// Package short lets a test choose its form under `go test -short`, which `make test` runs. CI also runs the full forms.
+// Package short lets a test choose its form under `go test -short`, which `make test` runs. `make race` runs the full forms.
 package short
 
 import (
@@ -39,7 +39,7 @@ func Round[T any](name string, of map[string]T) int {
 	return slices.Index(slices.Sorted(maps.Keys(of)), name)
 }
 
-// Skip leaves out a test that has no short form.
+// Skip leaves out a test that has no short form. Name its package in .ci/run, or CI may not reach the test.
 func Skip(t testing.TB, why string) {
 	t.Helper()
 	if testing.Short() {
