@@ -258,10 +258,10 @@ func (b *Backend) invoke(ctx context.Context, c *backend.Call, broker string, re
 func (b *Backend) poll(ctx context.Context, c *backend.Call, broker string, req *codec.Command, limit time.Duration) (
 	*codec.Command, error) {
 	return b.polls.poll(ctx, pollKey{c.Remote, broker}, limit,
-		func(ctx context.Context, via *client.Client) (*client.Conn, error) {
+		func(ctx context.Context, via *client.Client) (upstream.Link, error) {
 			return b.cluster.Connect(ctx, via, broker)
 		},
-		func(ctx context.Context, conn *client.Conn) (*codec.Command, error) {
+		func(ctx context.Context, conn upstream.Link) (*codec.Command, error) {
 			return b.callOn(ctx, conn, c, broker, req)
 		})
 }
@@ -279,14 +279,14 @@ func (b *Backend) call(ctx context.Context, via *client.Client, c *backend.Call,
 	return b.callOn(ctx, conn, c, broker, req)
 }
 
-func (b *Backend) callOn(ctx context.Context, conn *client.Conn, c *backend.Call, broker string, req *codec.Command) (
+func (b *Backend) callOn(ctx context.Context, conn upstream.Link, c *backend.Call, broker string, req *codec.Command) (
 	*codec.Command, error) {
 	if protocol.Is(req.Code, protocol.Hides) && b.cluster.IsFormerName(broker) {
 		return nil, backend.Errorf(codec.RespBrokerNotExist, "the queues of %s have moved to a broker of another name", broker)
 	}
 	caller := access.CallerOf(c.Principal)
-	protocol.To(b.cluster.Addressee(broker)).Apply(req)
-	req = b.cluster.Access.SignFor(caller, req, upstream.TakesTokens(conn))
+	protocol.To(conn.Addressee).Apply(req)
+	req = b.cluster.Access.SignFor(caller, req, upstream.TakesTokens(conn.Conn))
 	if req.IsOneway() {
 		return nil, upstream.Refusal(conn.Oneway(req))
 	}

@@ -10,6 +10,7 @@ import (
 
 	"skylark/client"
 	"skylark/codec"
+	"skylark/proxy/internal/upstream"
 )
 
 const (
@@ -76,8 +77,8 @@ func newPollLinks(o client.Options) *pollLinks {
 // poll outlasts ctx while other polls keep its link open, and until the link is withdrawn. The broker may then still respond
 // with messages, which the caller must deliver or release.
 func (p *pollLinks) poll(ctx context.Context, key pollKey, limit time.Duration,
-	connect func(context.Context, *client.Client) (*client.Conn, error),
-	call func(context.Context, *client.Conn) (*codec.Command, error)) (resp *codec.Command, err error) {
+	connect func(context.Context, *client.Client) (upstream.Link, error),
+	call func(context.Context, upstream.Link) (*codec.Command, error)) (resp *codec.Command, err error) {
 	link := p.acquire(key)
 	defer link.calls.Done()
 	limited, cancel := context.WithTimeout(link.open, limit)
@@ -85,7 +86,7 @@ func (p *pollLinks) poll(ctx context.Context, key pollKey, limit time.Duration,
 	stop := context.AfterFunc(ctx, func() { p.release(key, link, true) })
 	conn, err := connect(limited, link.client)
 	if err == nil {
-		link.conn.Store(conn)
+		link.conn.Store(conn.Conn)
 		err = ctx.Err() // the withdrawal may have missed this connection
 	}
 	if err == nil {

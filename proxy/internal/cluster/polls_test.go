@@ -12,6 +12,7 @@ import (
 
 	"skylark/client"
 	"skylark/codec"
+	"skylark/proxy/internal/upstream"
 )
 
 // halfPipe reads from one pipe and writes to another, which it can close alone.
@@ -40,8 +41,11 @@ func abandon(t *testing.T, broker func(out net.Conn, req *codec.Command)) (resp 
 	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 	defer cancel()
 	resp, err = polls.poll(ctx, pollKey{}, time.Hour,
-		func(ctx context.Context, via *client.Client) (*client.Conn, error) { return via.Conn(ctx, "broker:1") },
-		func(ctx context.Context, conn *client.Conn) (*codec.Command, error) { return conn.Call(ctx, req) })
+		func(ctx context.Context, via *client.Client) (upstream.Link, error) {
+			conn, err := via.Conn(ctx, "broker:1")
+			return upstream.Link{Conn: conn}, err
+		},
+		func(ctx context.Context, conn upstream.Link) (*codec.Command, error) { return conn.Call(ctx, req) })
 	synctest.Wait()
 	_, closed := brokerOut.Write([]byte{0})
 	require.ErrorIs(t, closed, io.ErrClosedPipe)

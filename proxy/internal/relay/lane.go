@@ -32,12 +32,9 @@ type lane struct {
 
 // connect returns the link to the broker's present address.
 func (l *lane) connect() (*link, error) {
-	name := l.session.cluster.Addressee(l.broker)
-	addr, err := l.session.cluster.Addr(l.session.ctx, l.broker)
+	addr, name, err := l.session.cluster.Locate(l.session.ctx, l.broker)
 	if err != nil {
 		return nil, err
-	} else if l.session.cluster.Addressee(l.broker) != name { // a switch has ended meanwhile, and a link keeps its name
-		return l.connect()
 	}
 	maps.DeleteFunc(l.links, func(_ string, k *link) bool { return k.ended.Load() })
 	if k := l.links[addr]; k != nil {

@@ -236,26 +236,32 @@ func askBest[V any](c *Cluster, brokers []string, ask func(via *client.Client, a
 
 var errNoBroker error = resperr.New(codec.RespServiceNotAvailable, "there is no broker to ask")
 
+// Link is a connection, with the name that the broker at its other end must have.
+type Link struct {
+	*client.Conn
+	Addressee string
+}
+
 // Connect returns via's connection to the current address of a broker name.
-func (c *Cluster) Connect(ctx context.Context, via *client.Client, name string) (*client.Conn, error) {
-	addr, err := c.Addr(ctx, name)
+func (c *Cluster) Connect(ctx context.Context, via *client.Client, name string) (Link, error) {
+	addr, addressee, err := c.Locate(ctx, name)
 	if err != nil {
-		return nil, Refusal(err)
+		return Link{}, Refusal(err)
 	}
 	conn, err := via.Conn(ctx, addr)
-	return conn, Refusal(err)
+	return Link{conn, addressee}, Refusal(err)
 }
 
 // Record reads the record at a log offset of a broker, with the proxy's rights. It returns nil if there is none, with
 // resperr.Expired if the broker says so.
 func (c *Cluster) Record(ctx context.Context, broker string, at codec.PhyOffset) (*codec.Record, error) {
-	conn, err := c.Connect(ctx, c.own, broker)
+	link, err := c.Connect(ctx, c.own, broker)
 	if err != nil {
 		return nil, err
 	}
 	req := protocol.NewRequest(codec.ReqViewMessageByID, &codec.ViewMessageRequestHeader{Offset: at})
 	req.SetBool(protocol.HiddenTooField, true) // a consumer may still hold it
-	resp, err := conn.Call(ctx, protocol.Addressed(req, c.Addressee(broker)))
+	resp, err := link.Call(ctx, protocol.Addressed(req, link.Addressee))
 	if err != nil {
 		return nil, Refusal(err)
 	}

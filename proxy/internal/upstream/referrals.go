@@ -61,12 +61,19 @@ func (ds detours) any(match func(detour) bool) bool {
 // ownName returns the broker name here for one that clients use.
 func (c *Cluster) ownName(name string) string { return cmp.Or((*c.detours.Load())[name].target, name) }
 
-// Addressee returns the name that the broker at Addr must have.
-func (c *Cluster) Addressee(name string) string {
-	if c.IsFormerName(name) {
-		return c.ownName(name)
+// Locate returns Addr, and the name that the broker there must have. The end of a switch changes both.
+func (c *Cluster) Locate(ctx context.Context, name string) (addr, addressee string, err error) {
+	for {
+		former := c.IsFormerName(name)
+		addr, err = c.Addr(ctx, name)
+		switch {
+		case c.IsFormerName(name) != former: // the switch has ended meanwhile
+		case former:
+			return addr, c.ownName(name), err
+		default:
+			return addr, name, err
+		}
 	}
-	return name
 }
 
 // IsFormerName reports whether a switch has replaced a broker name. A receipt with that name would not count.
