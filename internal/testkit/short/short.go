@@ -39,7 +39,7 @@ func Round[T any](name string, of map[string]T) int {
 	return slices.Index(slices.Sorted(maps.Keys(of)), name)
 }
 
-// Skip leaves out a test that has no short form. Name its package in .ci/run, or CI may not reach the test.
+// Skip leaves out a test that has no short form. CI runs the full forms of each package whose test files call it.
 func Skip(t testing.TB, why string) {
 	t.Helper()
 	if testing.Short() {
