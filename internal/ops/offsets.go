@@ -127,10 +127,14 @@ func (s *Session) ResetOffsets(ctx context.Context, a *ResetArgs) (*Plan, error)
 			continue
 		}
 		var changes []OffsetChange
+		ordered := poppedInOrder(r.Value, a.Topic)
 		for _, q := range own {
 			change, err := s.previewReset(ctx, a, q, millis)
 			if err != nil {
 				return nil, err
+			}
+			if progress := ordered[q.ID]; progress != nil {
+				s.previewOrdered(&change, a.Group, progress)
 			}
 			changes = append(changes, change)
 		}
@@ -213,6 +217,33 @@ func (s *Session) previewReset(ctx context.Context, a *ResetArgs, q Queue, milli
 		return c, Invalidf("offset %d is not in [%d, %d]", c.To, q.MinOffset, q.MaxOffset)
 	}
 	return a.complete(c), nil
+}
+
+// poppedInOrder returns a group's queues of a topic that have ordered pops, by their ids.
+func poppedInOrder(g *insight.Group, topic string) map[int32]*insight.Queue {
+	byID := map[int32]*insight.Queue{}
+	for i := range g.Queues {
+		if q := &g.Queues[i]; q.Topic == topic && q.Ordered && q.Popped {
+			byID[q.ID] = q
+		}
+	}
+	return byID
+}
+
+// previewOrdered completes the preview for a queue with ordered pops. In the order by key, finished and unfinished messages
+// alternate from the offset up to Delivered. If the reset ends among them, the counts are upper bounds.
+func (s *Session) previewOrdered(c *OffsetChange, group string, q *insight.Queue) {
+	if q.Lag > q.Ready() {
+		s.warnf("consumers of group %s have unacknowledged ordered messages; the reset lets others take their keys at once, "+
+			"so stop the consumers first to keep the order", group)
+	}
+	if q.ByKey == nil {
+		return
+	}
+	unfinished := max(q.Lag-(int64(q.End-q.Delivered)-q.Compacted), 0)
+	finished := max(int64(q.Delivered-q.Committed)-unfinished, 0)
+	c.Replayed = int64(max(q.Committed-c.To, 0)) + min(finished, int64(max(q.Delivered-c.To, 0)))
+	c.Skipped = int64(max(c.To-q.Delivered, 0)) + min(unfinished, int64(max(c.To-q.Committed, 0)))
 }
 
 // reset sets exactly the previewed offsets where the broker can do that. Others can only send all queues to a time.

@@ -124,6 +124,8 @@ export default {
   "group {} has its offsets in the lite topics of {}; reset each of them under the name '{}'":
     "消费组 {} 的位点在 {} 的轻量主题中；请按名称 '{}' 逐个重置",
   "{} queues are on brokers that do not know group {}": '{} 个队列所在的 Broker 没有消费组 {}',
+  "consumers of group {} have unacknowledged ordered messages; the reset lets others take their keys at once, so stop the consumers first to keep the order":
+    '消费组 {} 的消费者还有未确认的顺序消息；重置后其他消费者会立即接手这些键，如需保持顺序，请先停止消费者',
   "offset {} is not in [{}, {}]": '位点 {} 不在 [{}, {}] 之内',
   "{} resets a single queue only with useServerSideResetOffset, or while the group is offline": '{} 只有启用 useServerSideResetOffset 或消费组离线时才能重置单个队列',
   "window {} is not a time of at most {}": '观察时长 {} 应为不超过 {} 的时长',
