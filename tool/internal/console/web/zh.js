@@ -410,7 +410,8 @@ export default {
   'A lite pull consumer has got retries that still count as lag': 'Lite Pull 消费者已收到重试消息，但它们仍计入堆积',
   'Nothing needs to be done. They are finished when it commits a later message.': '无需处理。该消费者提交后续消息的位点后，这些消息即告完成。',
   'Some keys are blocked': '部分消息组被阻塞',
-  'Fix the handler for these messages. Each holds back only its own key.': '请修复这些消息的处理逻辑。每条消息只阻塞其所在的消息组。',
+  "Fix the handler for these messages. Each holds back only its own key, unless they fill a push consumer's cache.":
+    '请修复这些消息的处理逻辑。每条消息只阻塞其所在的消息组，除非它们占满了推送消费者的缓存。',
   'Fix the handler for these messages. The group is going back to order by queue, so new messages wait too.':
     '请修复这些消息的处理逻辑。该消费组正在切换回按队列有序，因此新消息也要等待。',
   'queue {0} of {1} on {2} holds {3} messages': '{2} 上 {1} 的队列 {0} 有 {3} 条消息在等待',
