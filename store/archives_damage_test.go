@@ -107,3 +107,22 @@ func TestSlaveKeepsItsLogWhileAnEarlierTopicWouldHideItsCopy(t *testing.T) {
 		slave.requireValues("T", values)
 	})
 }
+
+func TestTierThatIsUnmountedWhileItIsInUseCountsAsDown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := vfs.NewMem()
+		s := openArchived(t, disk, "/s", tiering)
+		want := s.fill("T", "a", 30)
+		require.True(t, s.expire())
+
+		require.NoError(t, disk.Rename(s.bucket.Root, "/unmounted"))
+		want = append(want, s.fill("T", "b", 30)...)
+		require.False(t, s.expire(), "the next mount would hide the only copy")
+		require.Contains(t, s.RuntimeInfo()["tieredState"], "mount it")
+
+		require.NoError(t, disk.Rename("/unmounted", s.bucket.Root))
+		s.wait(time.Minute)
+		require.True(t, s.expire())
+		s.requireValues("T", want)
+	})
+}

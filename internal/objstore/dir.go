@@ -42,6 +42,12 @@ func (d Dir) Put(_ context.Context, name string, data []byte) error {
 	return d.SyncName(name)
 }
 
+// Exists fails if the directory is not there, as before the first Put or after its volume was unmounted.
+func (d Dir) Exists() error {
+	_, err := d.FS.Stat(d.Root)
+	return err
+}
+
 // SyncName makes the name of an object durable, which a failed Put may not have done.
 func (d Dir) SyncName(name string) (err error) {
 	file := path.Join(d.Root, name)

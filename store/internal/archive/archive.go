@@ -395,6 +395,13 @@ func (a *Archive) store(s *segment, object []byte) error {
 	if err := a.ctx.Err(); err != nil {
 		return err
 	}
+	// A Put would make the directory of an unmounted tier again, where the next mount hides what it has.
+	if dir, ok := a.o.Bucket.(interface{ Exists() error }); ok && !a.compacts() {
+		if err := dir.Exists(); err != nil {
+			a.outdated.Store(true) // the next listing names the remedy; see claim
+			return bucketError{fmt.Errorf("store: write %s: %w", s.name(), err)}
+		}
+	}
 	if err := a.o.Bucket.Put(a.ctx, s.name(), object); err != nil {
 		a.uncertain.add(s)
 		return bucketError{fmt.Errorf("store: write %s: %w", s.name(), err)}
