@@ -1,10 +1,12 @@
 package store
 
 import (
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"skylark/internal/vfs"
@@ -109,19 +111,69 @@ func TestSlaveKeepsItsLogWhileAnEarlierTopicWouldHideItsCopy(t *testing.T) {
 }
 
 func TestTierThatIsUnmountedWhileItIsInUseCountsAsDown(t *testing.T) {
+	for name, unmount := range map[string]func(s archived, detach func()){
+		"its directory vanishes": func(_ archived, detach func()) { detach() },
+		"it is the mount point": func(s archived, detach func()) {
+			detach()
+			require.NoError(s.t, vfs.MkdirAllSync(s.bucket.FS, s.bucket.Root))
+		},
+		"as an upload begins": func(s archived, detach func()) {
+			detach = sync.OnceFunc(detach)
+			s.bucket.observe.Store(new(func(op, _ string) {
+				if op == "put" {
+					detach()
+				}
+			}))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				disk := vfs.NewMem()
+				s := openArchived(t, disk, "/s", tiering)
+				want := s.fill("T", "a", 30)
+				require.True(t, s.expire())
+
+				unmount(s, func() { assert.NoError(t, disk.Rename(s.bucket.Root, "/unmounted")) })
+				want = append(want, s.fill("T", "b", 30)...)
+				require.False(t, s.expire(), "the next mount would hide the only copy")
+				require.Contains(t, s.RuntimeInfo()["tieredState"], "mount it")
+
+				require.NoError(t, disk.RemoveAll(s.bucket.Root))
+				require.NoError(t, disk.Rename("/unmounted", s.bucket.Root))
+				s.wait(time.Minute)
+				require.True(t, s.expire())
+				s.requireValues("T", want)
+			})
+		})
+	}
+}
+
+func TestDeletedTopicDoesNotReturnWithAnUnmountedTier(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := vfs.NewMem()
+		s := openArchived(t, disk, "/s", tiering)
+		s.fill("T", "a", 30)
+		require.True(t, s.expire())
+
+		require.NoError(t, disk.Rename(s.bucket.Root, "/unmounted"))
+		require.NoError(t, s.DeleteTopic("T"))
+		s.expire()
+		s.expire()
+		require.NoError(t, disk.Rename("/unmounted", s.bucket.Root))
+		s.wait(time.Minute)
+		require.NoError(t, s.Close())
+		openArchived(t, disk, "/s", tiering).requireValues("T", nil)
+	})
+}
+
+func TestTierThatHasLostOnlyItsMarkerGoesOn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := vfs.NewMem()
 		s := openArchived(t, disk, "/s", tiering)
 		want := s.fill("T", "a", 30)
 		require.True(t, s.expire())
-
-		require.NoError(t, disk.Rename(s.bucket.Root, "/unmounted"))
+		require.NoError(t, disk.Remove(s.bucket.Root+"/"+TierUsedFile))
 		want = append(want, s.fill("T", "b", 30)...)
-		require.False(t, s.expire(), "the next mount would hide the only copy")
-		require.Contains(t, s.RuntimeInfo()["tieredState"], "mount it")
-
-		require.NoError(t, disk.Rename("/unmounted", s.bucket.Root))
-		s.wait(time.Minute)
 		require.True(t, s.expire())
 		s.requireValues("T", want)
 	})

@@ -42,9 +42,9 @@ func (d Dir) Put(_ context.Context, name string, data []byte) error {
 	return d.SyncName(name)
 }
 
-// Exists fails if the directory is not there, as before the first Put or after its volume was unmounted.
-func (d Dir) Exists() error {
-	_, err := d.FS.Stat(d.Root)
+// Exists fails if an object is not there.
+func (d Dir) Exists(name string) error {
+	_, err := d.FS.Stat(path.Join(d.Root, name))
 	return err
 }
 

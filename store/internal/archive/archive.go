@@ -4,9 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"math"
-	"path"
 	"strconv"
 	"strings"
 	"sync"
@@ -16,7 +14,6 @@ import (
 	"skylark/codec"
 	"skylark/internal/clock"
 	"skylark/internal/objstore"
-	"skylark/internal/vfs"
 	"skylark/store/internal/base"
 	"skylark/store/internal/commitlog"
 	"skylark/store/internal/queue"
@@ -31,8 +28,6 @@ const (
 	firstRelist = time.Minute
 	// workers bounds the concurrent requests of one job. A writer holds one segment in memory.
 	workers = 4
-	// UsedName is an object that tells a tier from an unmounted volume, and a file in the store that demands it.
-	UsedName = "tiered.used"
 )
 
 // Generations below those of a master, which are times.
@@ -309,6 +304,7 @@ func (a *Archive) load() error {
 	if err := a.settleUncertain(); err != nil {
 		return err
 	}
+	_ = a.checkMounted() // the listing reports it
 	if a.outdated.Swap(false) || a.listedAsSlave.Load() != a.asSlave() {
 		err := a.list()
 		if err == nil {
@@ -342,7 +338,7 @@ func (a *Archive) list() error {
 		}
 	})
 	if err == nil && !a.compacts() {
-		err = a.claim(markers[UsedName] || len(segments) > 0)
+		err = a.claim(markers[UsedName], len(segments) > 0)
 	}
 	if err != nil {
 		return bucketError{err}
@@ -355,22 +351,6 @@ func (a *Archive) list() error {
 	a.markers, a.listed = markers, a.local.Clock.Now()
 	a.listedAsSlave.Store(asSlave)
 	return nil
-}
-
-// claim refuses an empty tier if the store has used one: consumers would skip all that the right one holds.
-func (a *Archive) claim(used bool) error {
-	file := path.Join(a.local.RootDir, UsedName)
-	switch _, err := a.local.FS.Stat(file); {
-	case err == nil && !used:
-		return fmt.Errorf("store: tiered storage is empty, but was in use: mount it or correct the settings; to give up "+
-			"its messages, remove %s", file)
-	case !errors.Is(err, fs.ErrNotExist):
-		return err
-	}
-	if err := a.o.Bucket.Put(a.ctx, UsedName, nil); err != nil {
-		return err
-	}
-	return vfs.WriteFileAtomic(a.local.FS, file, nil, false)
 }
 
 // put stores a segment. generation < 0 stands for a new highest one.
@@ -395,14 +375,7 @@ func (a *Archive) store(s *segment, object []byte) error {
 	if err := a.ctx.Err(); err != nil {
 		return err
 	}
-	// A Put would make the directory of an unmounted tier again, where the next mount hides what it has.
-	if dir, ok := a.o.Bucket.(interface{ Exists() error }); ok && !a.compacts() {
-		if err := dir.Exists(); err != nil {
-			a.outdated.Store(true) // the next listing names the remedy; see claim
-			return bucketError{fmt.Errorf("store: write %s: %w", s.name(), err)}
-		}
-	}
-	if err := a.o.Bucket.Put(a.ctx, s.name(), object); err != nil {
+	if err := a.putMounted(s.name(), object); err != nil {
 		a.uncertain.add(s)
 		return bucketError{fmt.Errorf("store: write %s: %w", s.name(), err)}
 	}

@@ -176,7 +176,8 @@ func (a *Archive) secureAll(end int64, current bool) error {
 		return err
 	}
 	return errors.Join(a.sweep(),
-		base.ForEach(a.selectedQueues(), workers, func(cq queue.Queue) error { return a.secureQueue(cq, end, current) }))
+		base.ForEach(a.selectedQueues(), workers, func(cq queue.Queue) error { return a.secureQueue(cq, end, current) }),
+		a.checkMounted())
 }
 
 // nothingBefore reports whether a queue has no record from an offset on that lies before end.
@@ -278,7 +279,7 @@ func (a *Archive) restore(cq queue.Queue, s *segment) (done bool, err error) {
 	if rebuilt.name() != s.name() {
 		return false, nil
 	}
-	if err := a.o.Bucket.Put(a.ctx, s.name(), object); err != nil {
+	if err := a.putMounted(s.name(), object); err != nil {
 		return false, bucketError{fmt.Errorf("store: write %s: %w", s.name(), err)}
 	}
 	if a.written.Add(s.size()); s.stored != s.size() {

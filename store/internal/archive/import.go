@@ -230,7 +230,7 @@ func (a *Archive) importQueue(k base.QueueKey) error {
 		}
 		a.local.Log.Info("Java's files are imported", "archive", a.Kind(), "topic", k.Topic, "queueId", k.QueueID)
 	}
-	return a.o.Bucket.Put(a.ctx, marker, nil)
+	return a.putMounted(marker, nil)
 }
 
 func (a *Archive) importFiles(k base.QueueKey, files []javaFile) error {
