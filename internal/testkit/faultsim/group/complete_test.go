@@ -63,8 +63,14 @@ func (a *archives) create(master *machine) {
 	a.must(master, putTopicWith(reservedTopic, 1, longReserve))
 }
 
-// archived stores messages in both topics, each with its body as its key, and lets the log expire.
+// archived fills both topics, and lets the log expire.
 func (a *archives) archived(master *machine, count int) {
+	a.sendToBoth(master, count)
+	a.expireLog(master)
+}
+
+// sendToBoth stores messages in both topics, each with its body as its key.
+func (a *archives) sendToBoth(master *machine, count int) {
 	for range count {
 		for _, name := range []string{compactedTopic, reservedTopic} {
 			m := a.newMessage(plain, name, 0)
@@ -72,7 +78,6 @@ func (a *archives) archived(master *machine, count int) {
 			a.must(master, m.request())
 		}
 	}
-	a.expireLog(master)
 }
 
 func (a *archives) expectAt(master *machine) {

@@ -21,7 +21,7 @@
 //     name their broker as Java 5 does, and believe that master's answers to consumers, except its locks;
 //   - a broker stays away until its log has expired on the others, or one disk or all are full;
 //   - the master fails while it moves retries to another kind of consumer, or deletes idle lite topics;
-//   - the tier loses objects, which come back from a backup;
+//   - the tier loses objects, which come back from a backup, or its volume is unmounted;
 //   - all machines lose their power, and one broker does not come back or comes back empty.
 //
 // At most one broker and one controller lose data in an episode. A power cut of all comes during an episode

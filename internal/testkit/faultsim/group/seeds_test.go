@@ -193,7 +193,7 @@ func (w *world) chooseFaults() func() {
 	case n >= 18 && n < 20 && w.retirement:
 		return w.retireAndReturn
 	case n >= 20 && n < 26 && w.reserve && w.has(tiered) && w.has(majority) && w.agedTo > 0:
-		return pick(w.rnd, w.tierLosesObjects, w.tierLosesObjects, w.forgetTierSettings)
+		return pick(w.rnd, w.tierLosesObjects, w.tierLosesObjects, w.forgetTierSettings, w.tierIsUnmounted)
 	case n >= 26 && n < 28 && w.has(majority):
 		return w.damageLog
 	case n == 28 && w.has(majority):
