@@ -51,6 +51,7 @@ func (s *Service) addKeyed(out map[GroupQueue]Unacked, group string, from codec.
 				}
 			}
 		}
+		u.pending = append(u.pending, open, held)
 		out[key], unfinished[key] = u, [2][]codec.QueueOffset{open, held}
 	})
 	for q, offsets := range unfinished { // without the locks, since it may read the disk

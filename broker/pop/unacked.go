@@ -23,6 +23,10 @@ type Unacked struct {
 	AckedAhead int64
 	// ByKey is set, in place of AckedAhead, if the queue is ordered by key. Count may be 0 then.
 	ByKey *KeyOrder
+
+	// These are for Unfinished: the offsets of the open and held messages, and those that AckedAhead counts.
+	pending [][]codec.QueueOffset
+	acked   []codec.QueueOffset
 }
 
 func (u *Unacked) add(at codec.QueueOffset) {
@@ -40,12 +44,15 @@ func (s *Service) Unacked(group string, from codec.QueueOffset) map[GroupQueue]U
 		if st, ok := s.o.Store.(*store.MessageStore); ok && st.Horizon(k.topic).Before > 0 { // hidden messages do not return
 			first = max(first, st.MinOffset(k.topic, k.queueID))
 		}
+		u := out[q]
 		for _, at := range s.withoutHidden(q, offsets) {
-			if u := out[q]; at >= first {
-				u.Ordered = ordered
+			if at >= first {
 				u.add(at)
-				out[q] = u
 			}
+		}
+		if u.Count > 0 {
+			u.Ordered, u.pending = ordered, append(u.pending, offsets)
+			out[q] = u
 		}
 	}
 	for k, offsets := range s.openOffsets(group) {
@@ -81,10 +88,26 @@ func (s *Service) Unacked(group string, from codec.QueueOffset) map[GroupQueue]U
 				later = append(later, at)
 			}
 		}
-		u.AckedAhead = s.countStored(q, later)
+		u.AckedAhead, u.acked = s.countStored(q, later), later
 		out[q] = u
 	}
 	return out
+}
+
+// Unfinished counts the messages in [first, end) that a group has not finished. u is the queue's entry in the result of
+// Unacked from offset 0. It may wait for the disk.
+func (s *Service) Unfinished(q GroupQueue, u Unacked, first, end codec.QueueOffset) int64 {
+	next, _ := s.Position(q.Topic, q.Group, q.QueueID)
+	if u.ByKey != nil {
+		next = max(next, u.ByKey.Next)
+	}
+	count := func(from, to codec.QueueOffset, lists ...[]codec.QueueOffset) int64 {
+		offsets := slices.DeleteFunc(slices.Concat(lists...), func(at codec.QueueOffset) bool { return at < from || at >= to })
+		slices.Sort(offsets)
+		return s.countStored(q, slices.Compact(offsets))
+	}
+	next = min(max(next, first), end)
+	return count(first, next, u.pending...) + int64(end-next) - count(next, end, u.acked)
 }
 
 // countStored counts those of some ascending offsets whose messages are neither compacted away nor hidden retries. It may

@@ -1,6 +1,7 @@
 package manage
 
 import (
+	"sort"
 	"sync"
 	"time"
 
@@ -86,8 +87,15 @@ func (svc *Service) PreviewRetention(h *insight.RetentionHeader) (*insight.Reten
 				k, n := pop.GroupQueue{Topic: q.Topic, QueueID: q.ID}, lost(q.Topic, q.ID, firstNeeded(q))
 				if n > 0 {
 					kept := lost(q.Topic, q.ID, svc.archivedFrom(q, storeconf.Hours(h.Hours)))
-					unread := max(lost(q.Topic, q.ID, q.Committed)-kept, 0)
-					n = min(n-kept, unread+max(q.Lag-int64(q.End-q.Committed), 0)) // most of the popped ones are acknowledged
+					key := pop.GroupQueue{Topic: q.Topic, Group: g.Name, QueueID: q.ID}
+					if u, popped := open[key]; popped { // most of them may be finished
+						stays := codec.QueueOffset(sort.Search(int(q.End), func(at int) bool {
+							return lost(q.Topic, q.ID, codec.QueueOffset(at)) == 0
+						}))
+						n = svc.o.Pop.Unfinished(key, u, stays-codec.QueueOffset(n), stays-codec.QueueOffset(kept))
+					} else {
+						n -= kept
+					}
 				}
 				byQueue[k], sum = max(byQueue[k], n), sum+n
 			}

@@ -83,33 +83,14 @@ func (svc *Service) PreviewLoss(h *insight.LossHeader) (*insight.Loss, error) {
 				loss.Messages += int64(max(end-first, 0))
 			}
 			for _, g := range groups {
-				if n := svc.unfinished(pop.GroupQueue{Topic: name, Group: g, QueueID: id}, open, first, end); n > 0 {
+				key := pop.GroupQueue{Topic: name, Group: g, QueueID: id}
+				if n := svc.o.Pop.Unfinished(key, open[key], first, end); n > 0 {
 					loss.Unread[g] += n
 				}
 			}
 		}
 	}
 	return loss, nil
-}
-
-// unfinished counts the messages in [first, end) that a group has not finished.
-func (svc *Service) unfinished(key pop.GroupQueue, open unacked, first, end codec.QueueOffset) int64 {
-	at, _ := svc.o.Pop.Position(key.Topic, key.Group, key.QueueID)
-	n := int64(max(end-max(at, first), 0))
-	if u, ok := open[key]; ok && !u.Ordered {
-		n += unackedIn(u, first, end)
-	} else if k := u.ByKey; k != nil {
-		n = min(n, k.Open+k.Held+int64(max(end-k.Next, 0)))
-	}
-	return n
-}
-
-// unackedIn is the most of u that can lie in [first, end).
-func unackedIn(u pop.Unacked, first, end codec.QueueOffset) int64 {
-	if first <= u.First && u.Last < end {
-		return u.Count
-	}
-	return min(u.Count, int64(max(min(u.Last+1, end)-max(u.First, first), 0)))
 }
 
 // EachHorizon is horizon.Service.Each.
