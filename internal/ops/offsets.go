@@ -230,20 +230,21 @@ func poppedInOrder(g *insight.Group, topic string) map[int32]*insight.Queue {
 	return byID
 }
 
-// previewOrdered completes the preview for a queue with ordered pops. In the order by key, finished and unfinished messages
-// alternate from the offset up to Delivered. If the reset ends among them, the counts are upper bounds.
+// previewOrdered completes the preview for a queue with ordered pops. Finished and unfinished messages alternate from the
+// offset up to the end of the batch, or of what was read by key. If the reset ends among them, the counts are upper bounds.
 func (s *Session) previewOrdered(c *OffsetChange, group string, q *insight.Queue) {
 	if q.Lag > q.Ready() {
 		s.warnf("consumers of group %s have unacknowledged ordered messages; the reset lets others take their keys at once, "+
 			"so stop the consumers first to keep the order", group)
 	}
-	if q.ByKey == nil {
-		return
+	read := q.Delivered
+	if q.ByKey == nil { // Delivered ends at the batch's last open message
+		read = max(read, q.End-codec.QueueOffset(q.Ready()+q.Compacted))
 	}
-	unfinished := max(q.Lag-(int64(q.End-q.Delivered)-q.Compacted), 0)
-	finished := max(int64(q.Delivered-q.Committed)-unfinished, 0)
-	c.Replayed = int64(max(q.Committed-c.To, 0)) + min(finished, int64(max(q.Delivered-c.To, 0)))
-	c.Skipped = int64(max(c.To-q.Delivered, 0)) + min(unfinished, int64(max(c.To-q.Committed, 0)))
+	unfinished := max(q.Lag-(int64(q.End-read)-q.Compacted), 0)
+	finished := max(int64(read-q.Committed)-unfinished, 0)
+	c.Replayed = int64(max(q.Committed-c.To, 0)) + min(finished, int64(max(read-c.To, 0)))
+	c.Skipped = int64(max(c.To-read, 0)) + min(unfinished, int64(max(c.To-q.Committed, 0)))
 }
 
 // reset sets exactly the previewed offsets where the broker can do that. Others can only send all queues to a time.

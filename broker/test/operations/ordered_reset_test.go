@@ -53,3 +53,24 @@ func TestResetWarnsThatItEndsOrderedDeliveries(t *testing.T) {
 		})
 	}
 }
+
+func TestResetPreviewCountsWhatIsFinishedInAnOrderedBatch(t *testing.T) {
+	f := func(to string, replayed, skipped int64, again ...string) {
+		t.Run(to, func(t *testing.T) {
+			twoBrokers(t, "", func(f *fleet) {
+				f.a.SendKeyed("b:b1", "a:a1", "b:b2", "c:c1", "d:d1", "e:e1")
+				for _, m := range f.a.PopOrdered("", 5) {
+					if m.Body[0] != 'a' {
+						f.a.MustAck(m)
+					}
+				}
+				c := f.must("group reset", "group=g topic=T queue=0 "+to).Offsets[0]
+				require.Equal(f, again, PopTexts(f.a.PopOrdered("", 32)))
+				require.Equal(f, []int64{replayed, skipped}, []int64{c.Replayed, c.Skipped})
+			})
+		})
+	}
+	f("to=earliest", 4, 0, "b1", "a1", "b2", "c1", "d1", "e1")
+	f("to=latest onlyBack=true", 3, 0, "a1", "b2", "c1", "d1", "e1")
+	f("toOffset=5", 0, 1, "e1")
+}
