@@ -336,7 +336,8 @@ func compare(before, after *Group, storm bool) (m movement) {
 			m.unreadable = append(m.unreadable, q)
 		case out == 0 && q.Owner == "" && !q.Popped && after.ownersKnown:
 			m.unowned = append(m.unowned, q)
-		case heldBack(before, after, q.Broker) && (out > 0 || !q.Ordered || q.InFlight == 0 || was.InFlight == 0):
+		case heldBack(before, after, q.Broker) && (out > 0 || !q.Ordered || q.InFlight == 0 || was.InFlight == 0 ||
+			q.ByKey != nil && !q.ByKey.Full && !q.waitsOnlyForBlockedKeys(in)):
 			m.limited = append(m.limited, q)
 		case out > 0 && out <= in && hasHotKey(was, q, in):
 			m.hot = append(m.hot, q)

@@ -92,6 +92,25 @@ func TestDiagnose(t *testing.T) {
 	f(5, 1, 0, func(_ *Group, q *Progress) { q.Ordered = true }, SlowConsumers)
 }
 
+// The retries of blocked keys can use up the limit. Nothing is finished then, and some messages are always in flight.
+func TestALimitThatBlockedKeysUseUpIsNotBlamedOnTheHandler(t *testing.T) {
+	f := func(end codec.QueueOffset, want ...Cause) {
+		t.Helper()
+		group := func(held int64) *Group {
+			return &Group{Members: []Member{{}}, limits: map[string]rate.Usage{"": {PerSecond: 1, Held: held}},
+				Queues: []Progress{{End: end, Lag: int64(end), InFlight: 1, Popped: true, Ordered: true, busy: true, delivered: 1,
+					ByKey: &insight.KeyOrder{Blocked: []insight.BlockedKey{{Failures: 3}}}}}}
+		}
+		var got []Cause
+		for _, finding := range diagnose(group(0), group(5), time.Second, 0).Findings {
+			got = append(got, finding.Cause)
+		}
+		require.Equal(t, want, got)
+	}
+	f(100, RateLimited, BlockedKeys)
+	f(1, BlockedKeys)
+}
+
 // Work on another topic does not show that a handler is slow: the consumers' user may have lost its rights to this one.
 func TestATopicThatNobodyPopsIsNotBlamedOnTheHandler(t *testing.T) {
 	f := func(served, waiting, advice string) {
