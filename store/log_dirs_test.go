@@ -6,6 +6,7 @@ import (
 	"syscall"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -104,4 +105,36 @@ func TestVolumeWithTheOldestFilesIsMissed(t *testing.T) {
 		disk = disk.CrashClone(1)
 		require.Equal(t, s.MinPhyOffset(), open("/b", "/a").MinPhyOffset(), "a directory may run empty")
 	})
+}
+
+func TestLogDirectoryThatIsUnmountedGetsNoFilesAndLosesNone(t *testing.T) {
+	for _, dirs := range []string{"/b", "/a,/b"} {
+		synctest.Test(t, func(t *testing.T) {
+			disk := vfs.NewMem()
+			open := func() archived {
+				return openArchived(t, disk, "/s", tiering, func(o *Options, _ *testBucket) { o.Tier, o.CommitLogDir = nil, dirs })
+			}
+			s := open()
+			want := s.fill("T", "a", 120)
+			require.NoError(t, disk.Rename("/b", "/unmounted"))
+			require.NoError(t, vfs.MkdirAllSync(disk, "/b"))
+			var refusal error
+			for i := 0; i < 12 && refusal == nil; i++ {
+				body := strings.Repeat("x", 7000)
+				if refusal = s.Put(testMessage("T", 0, body)).Err; refusal == nil {
+					want = append(want, body)
+				}
+			}
+			require.ErrorContains(t, refusal, "/b", "the next mount would hide acknowledged messages")
+			s.DeleteExpiredFiles()
+			s.wait(30 * time.Second)
+			require.Zero(t, s.MinPhyOffset(), "the next mount would bring back some of the files")
+
+			require.NoError(t, disk.Remove("/b"))
+			require.NoError(t, disk.Rename("/unmounted", "/b"))
+			want = append(want, s.fill("T", "b", 120)...)
+			require.NoError(t, s.Close())
+			open().requireValues("T", want)
+		})
+	}
 }

@@ -148,9 +148,11 @@ func (s *MessageStore) wire(arrived func([]Arrival), replicated func() PhyOffset
 		}
 	}
 	s.writeCheckpoint = checkpoint.NewService(s.checkpoint, o, s.logFailed)
+	checkDirs := func() error { return s.lock.CheckLogDirs(o) }
 	s.clean = retention.New(o, s.cl.Files, &s.flags, retention.Hooks{QueueDir: s.backend.Dir(),
-		Flush: s.commitAndFlush, Deleting: s.flushQueues.cover, Expired: s.expireEntries, Archive: s.secureArchives,
-		End: func() int64 { return int64(s.cl.MaxOffset()) }, StoreTime: s.cl.OwnTime,
+		Flush: s.commitAndFlush, Deleting: s.flushQueues.cover, Expired: s.expireEntries,
+		Archive: func(end int64) error { return errors.Join(s.secureArchives(end), checkDirs()) },
+		End:     func() int64 { return int64(s.cl.MaxOffset()) }, StoreTime: s.cl.OwnTime,
 		Replicated: func() int64 {
 			if replicated == nil {
 				return int64(s.reput.where())
@@ -161,7 +163,7 @@ func (s *MessageStore) wire(arrived func([]Arrival), replicated func() PhyOffset
 			s.stats.sample(o.Clock.Now())
 			s.usage.KeepUp()
 		}})
-	s.cl.Alloc.Guard = s.clean.GuardLogFile
+	s.cl.Alloc.Guard, s.cl.Alloc.CheckDir = s.clean.GuardLogFile, checkDirs
 	s.usage = usage.New(o, s.cl, s.reput.where)
 	s.repairs = recovery.NewRepairer(o, s.cl, s.queues, &s.flags, s.reput.where)
 	s.reput.copiedLoss, s.repairs.Resumed, s.flushQueues.repairs = s.repairs.NoteDispatch, s.reput.resume, s.repairs

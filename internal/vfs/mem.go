@@ -476,10 +476,10 @@ func (l *memLock) Close() error {
 // info describes a node under the base name it was asked by. The caller holds MemFS.mu.
 func (n *memNode) info(base string) memInfo {
 	if n.isDir() {
-		return memInfo{name: base, mode: fs.ModeDir | dirPerm, mtime: n.dir.mtime}
+		return memInfo{name: base, mode: fs.ModeDir | dirPerm, mtime: n.dir.mtime, node: n}
 	}
 	size, mtime := n.data.stat()
-	return memInfo{name: base, mode: filePerm, size: size, mtime: mtime}
+	return memInfo{name: base, mode: filePerm, size: size, mtime: mtime, node: n}
 }
 
 // memInfo implements fs.FileInfo.
@@ -488,6 +488,7 @@ type memInfo struct {
 	mode  fs.FileMode
 	size  int64
 	mtime time.Time
+	node  *memNode
 }
 
 func (i memInfo) Name() string       { return i.name }

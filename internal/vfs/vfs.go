@@ -5,6 +5,7 @@ import (
 	"io"
 	"io/fs"
 	"math"
+	"os"
 	"time"
 )
 
@@ -60,6 +61,15 @@ type FS interface {
 	// its release. The file is created when missing. A lock held by another process is ErrLocked. A directory
 	// can be locked too (flock), which leaves no file in it.
 	Lock(name string) (io.Closer, error)
+}
+
+// SameFile is os.SameFile for the results of any FS.Stat.
+func SameFile(a, b fs.FileInfo) bool {
+	if m, ok := a.(memInfo); ok {
+		other, _ := b.(memInfo)
+		return m.node == other.node
+	}
+	return os.SameFile(a, b)
 }
 
 // File is an open file. ReadAt and WriteAt may be called from several goroutines.

@@ -26,7 +26,10 @@ const (
 
 // DirectoryLocks keep other brokers out of a store. The file `lock` has a record lock on byte 0, as with Java. The log may
 // lie elsewhere, so its directory is locked too; a lock file in it would keep Java from loading the log.
-type DirectoryLocks struct{ held map[string]io.Closer }
+type DirectoryLocks struct {
+	held    map[string]io.Closer
+	logDirs []iofs.FileInfo // as Create found them; the locks keep their inodes from being used again
+}
 
 // TakeExisting locks what exists and creates nothing. A store in use is ErrLocked.
 func (l *DirectoryLocks) TakeExisting(o *base.Settings) error { return l.take(o, false) }
@@ -38,7 +41,34 @@ func (l *DirectoryLocks) Create(o *base.Settings) error {
 			return fmt.Errorf("store: directory %s: %w", dir, err)
 		}
 	}
-	return l.take(o, true)
+	if err := l.take(o, true); err != nil {
+		return err
+	}
+	l.logDirs = nil
+	for _, dir := range o.LogDirs() {
+		info, err := o.FS.Stat(dir)
+		if err != nil {
+			return fmt.Errorf("store: %w", err)
+		}
+		l.logDirs = append(l.logDirs, info)
+	}
+	return nil
+}
+
+// CheckLogDirs fails while a path of the log does not lead to the directory that was locked, as after a lazy unmount.
+// The next mount would hide the files that were made meanwhile, and bring back those that were deleted.
+func (l *DirectoryLocks) CheckLogDirs(o *base.Settings) error {
+	for i, locked := range l.logDirs {
+		dir := o.LogDirs()[i]
+		info, err := o.FS.Stat(dir)
+		if base.IgnoreNotExist(err) != nil {
+			return fmt.Errorf("store: %w", err)
+		}
+		if err != nil || !vfs.SameFile(locked, info) {
+			return fmt.Errorf("store: the log directory %s was unmounted or replaced; put it back", dir)
+		}
+	}
+	return nil
 }
 
 func (l *DirectoryLocks) take(o *base.Settings, create bool) error {
@@ -89,7 +119,7 @@ func (l *DirectoryLocks) Close() (err error) {
 	for _, lock := range l.held {
 		err = errors.Join(err, lock.Close())
 	}
-	*l = DirectoryLocks{}
+	l.held = nil
 	return err
 }
 

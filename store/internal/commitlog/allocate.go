@@ -34,6 +34,8 @@ const (
 type AllocateMappedFileService struct {
 	// Guard runs the creation of each file, or refuses it. It may be replaced before the start.
 	Guard func(create func() error) error
+	// CheckDir fails while the directory must get no file. It may be replaced before the start.
+	CheckDir func() error
 
 	queue *mapped.FileQueue
 	clock clock.Clock
@@ -59,7 +61,8 @@ type AllocateMappedFileService struct {
 
 func newAllocateMappedFileService(q *mapped.FileQueue, o *base.Settings) *AllocateMappedFileService {
 	return &AllocateMappedFileService{queue: q, clock: o.Clock, o: o, wanted: -1, taken: -1, changed: make(chan struct{}),
-		wakeup: make(chan struct{}, 1), done: make(chan struct{}), Guard: func(create func() error) error { return create() }}
+		wakeup: make(chan struct{}, 1), done: make(chan struct{}), Guard: func(create func() error) error { return create() },
+		CheckDir: func() error { return nil }}
 }
 
 // start begins to serve; last is the file in use, nil if there is none.
@@ -183,6 +186,9 @@ func (s *AllocateMappedFileService) make(from int64) {
 }
 
 func (s *AllocateMappedFileService) create(from int64) (*mapped.File, error) {
+	if err := s.CheckDir(); err != nil {
+		return nil, err
+	}
 	q := s.queue
 	var buffer *mapped.WriteBuffer
 	if s.pool != nil {
@@ -197,7 +203,7 @@ func (s *AllocateMappedFileService) create(from int64) (*mapped.File, error) {
 		}
 		return nil, err
 	}
-	if err := q.FS.SyncDir(q.Dir); err != nil {
+	if err := errors.Join(q.FS.SyncDir(q.Dir), s.CheckDir()); err != nil {
 		s.discard(mf)
 		return nil, fmt.Errorf("store: sync directory %s: %w", q.Dir, err)
 	}
