@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io/fs"
 	"path"
+	"slices"
 	"strings"
 	"time"
 
@@ -46,6 +47,12 @@ func (d Dir) Put(_ context.Context, name string, data []byte) error {
 func (d Dir) Exists(name string) error {
 	_, err := d.FS.Stat(path.Join(d.Root, name))
 	return err
+}
+
+// Removed reports whether the directory's name is gone. A mount point stays, and so does a link to an absent volume.
+func (d Dir) Removed() (bool, error) {
+	names, err := d.FS.List(path.Dir(d.Root))
+	return !slices.Contains(names, path.Base(d.Root)), ignoreMissing(err)
 }
 
 // SyncName makes the name of an object durable, which a failed Put may not have done.

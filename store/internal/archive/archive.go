@@ -121,6 +121,8 @@ type Archive struct {
 	unproven          unprovenQueues
 	uncertain         uncertainSegments
 	losses            tierLosses
+	claimed           atomic.Bool // the local archive must have its marker
+	claiming          sync.Mutex  // held while that is written
 	// inherited is the end of the log at the start. Only records before it can have lost their queues to Java's broker.
 	inherited atomic.Int64
 	javaEnd   atomic.Int64 // javaLog.End, or 0
@@ -333,11 +335,13 @@ func (a *Archive) list() error {
 	err := a.o.Bucket.List(a.ctx, func(name string, size int64) {
 		if s := parseName(name); s != nil {
 			s.stored, segments = size, append(segments, s)
-		} else if name == UsedName || strings.HasSuffix(name, importedSuffix) {
+		} else if name == a.marker() || strings.HasSuffix(name, importedSuffix) {
 			markers[name] = true
 		}
 	})
-	if err == nil && !a.compacts() {
+	if err == nil && a.compacts() {
+		err = a.claimLocal(markers[localMarker], len(segments) > 0)
+	} else if err == nil {
 		err = a.claim(markers[UsedName], len(segments) > 0)
 	}
 	if err != nil {

@@ -7,15 +7,32 @@ import (
 	"path"
 
 	"skylark/internal/vfs"
+	"skylark/store/internal/base"
 )
 
 // The mount point of an absent volume takes writes and deletions without an error, and the next mount undoes them. So a change
-// of a tier's directory counts only if UsedName is there afterwards.
+// of an archive's directory counts only if its marker is there afterwards.
 
 // UsedName is an object that tells a tier from an unmounted volume, and a file in the store that demands it.
 const UsedName = "tiered.used"
 
-var errUnmounted = errors.New("the tier's directory has no " + UsedName + ", so its volume may not be mounted")
+// The local archive has the same pair, from when its directory exists. The object's dot lets it outlast `rm -r compacted/*`.
+const localUsedName, localMarker = CompactedDir + ".used", ".used"
+
+var errUnmounted = errors.New("the archive's directory has no marker, so its volume may not be mounted")
+
+// marker is the name of the object that an unmounted volume lacks.
+func (a *Archive) marker() string {
+	if a.compacts() {
+		return localMarker
+	}
+	return UsedName
+}
+
+func (a *Archive) emptyError(file string) error {
+	return fmt.Errorf("store: %s storage is empty, but was in use: mount it or correct the settings; to give up its messages, "+
+		"remove %s", a.Kind(), file)
+}
 
 // claim is given whether a listing has UsedName and segments. It refuses an empty tier if the store has used one: consumers
 // would skip all that the right one holds.
@@ -29,8 +46,7 @@ func (a *Archive) claim(marked, filled bool) error {
 	case used && marked:
 		return nil
 	case used && !filled:
-		return fmt.Errorf("store: tiered storage is empty, but was in use: mount it or correct the settings; to give up "+
-			"its messages, remove %s", file)
+		return a.emptyError(file)
 	}
 	if err := a.o.Bucket.Put(a.ctx, UsedName, nil); err != nil || used {
 		return err
@@ -38,13 +54,56 @@ func (a *Archive) claim(marked, filled bool) error {
 	return vfs.WriteFileAtomic(a.local.FS, file, nil, false)
 }
 
-// checkMounted fails if the tier is a directory that lacks UsedName. It then asks for a listing, which names the remedy.
-func (a *Archive) checkMounted() error {
-	dir, ok := a.o.Bucket.(interface{ Exists(name string) error })
-	if !ok || a.compacts() {
+// claimLocal is claim for the local archive. One whose directory was removed is lost and not down, so it begins again.
+func (a *Archive) claimLocal(marked, filled bool) error {
+	dir, ok := a.o.Bucket.(interface{ Removed() (bool, error) })
+	if !ok {
 		return nil
 	}
-	err := dir.Exists(UsedName)
+	file := path.Join(a.local.RootDir, localUsedName)
+	_, err := a.local.FS.Stat(file)
+	used := err == nil
+	removed, dirErr := dir.Removed()
+	if err = errors.Join(base.IgnoreNotExist(err), dirErr); err != nil {
+		return err
+	}
+	switch {
+	case removed && used:
+		if err := errors.Join(a.local.FS.Remove(file), a.local.FS.SyncDir(a.local.RootDir)); err != nil {
+			return err
+		}
+	case used && !marked && !filled:
+		a.claimed.Store(true)
+		return a.emptyError(file)
+	}
+	if a.claimed.Store(used && marked && !removed); !removed {
+		_ = a.markLocal() // a full disk needs the listing to free a log file, and the next put tries again
+	}
+	return nil
+}
+
+// markLocal writes the local archive's marker, and then the file that demands it.
+func (a *Archive) markLocal() error {
+	a.claiming.Lock()
+	defer a.claiming.Unlock()
+	if a.claimed.Load() {
+		return nil
+	}
+	err := a.o.Bucket.Put(a.ctx, localMarker, nil)
+	if err == nil {
+		err = vfs.WriteFileAtomic(a.local.FS, path.Join(a.local.RootDir, localUsedName), nil, false)
+	}
+	a.claimed.Store(err == nil)
+	return err
+}
+
+// checkMounted fails if the archive is a directory that lacks its marker. It then asks for a listing, which names the remedy.
+func (a *Archive) checkMounted() error {
+	dir, ok := a.o.Bucket.(interface{ Exists(name string) error })
+	if !ok || a.compacts() && !a.claimed.Load() {
+		return nil
+	}
+	err := dir.Exists(a.marker())
 	if err == nil {
 		return nil
 	}
@@ -54,10 +113,14 @@ func (a *Archive) checkMounted() error {
 	return bucketError{err}
 }
 
-// putMounted is Bucket.Put, but leaves no object in a mount point, which would then pass for the tier.
+// putMounted is Bucket.Put, but leaves no object in a mount point, which would then pass for the archive.
 func (a *Archive) putMounted(name string, object []byte) error {
 	err := a.checkMounted()
+	if err == nil && a.compacts() {
+		err = a.markLocal()
+	}
 	if err != nil {
+		a.Wake() // an idle archive would not make the listing
 		return err
 	}
 	if err = a.o.Bucket.Put(a.ctx, name, object); err == nil {
