@@ -117,6 +117,10 @@ func TestTierThatIsUnmountedWhileItIsInUseCountsAsDown(t *testing.T) {
 			detach()
 			require.NoError(s.t, vfs.MkdirAllSync(s.bucket.FS, s.bucket.Root))
 		},
+		"an earlier start has marked the mount point": func(s archived, detach func()) {
+			detach()
+			require.NoError(s.t, s.bucket.Dir.Put(s.t.Context(), TierUsedFile, nil))
+		},
 		"as an upload begins": func(s archived, detach func()) {
 			detach = sync.OnceFunc(detach)
 			s.bucket.observe.Store(new(func(op, _ string) {

@@ -49,6 +49,9 @@ func (d Dir) Exists(name string) error {
 	return err
 }
 
+// Stat describes the directory.
+func (d Dir) Stat() (fs.FileInfo, error) { return d.FS.Stat(d.Root) }
+
 // Removed reports whether the directory's name is gone. A mount point stays, and so does a link to an absent volume.
 func (d Dir) Removed() (bool, error) {
 	names, err := d.FS.List(path.Dir(d.Root))

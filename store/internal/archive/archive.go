@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"math"
 	"strconv"
 	"strings"
@@ -130,7 +131,8 @@ type Archive struct {
 
 	work            sync.Mutex // held while the bucket is changed or listed, and for the next fields; readers never take it
 	listed, tidied  time.Time
-	relists         int // periodic listings since this broker became a slave
+	listedDir       fs.FileInfo // nil unless the bucket is a directory
+	relists         int         // periodic listings since this broker became a slave
 	backOff         backOff
 	markers         map[string]bool // objects other than segments
 	uploads         map[base.QueueKey]*upload
@@ -332,6 +334,7 @@ func (a *Archive) list() error {
 	var segments []*segment
 	markers, asSlave := map[string]bool{}, a.asSlave()
 	told, drops := a.losses.beforeListing()
+	dir := a.directory()
 	err := a.o.Bucket.List(a.ctx, func(name string, size int64) {
 		if s := parseName(name); s != nil {
 			s.stored, segments = size, append(segments, s)
@@ -352,7 +355,10 @@ func (a *Archive) list() error {
 	} else if !a.replaceTierCatalog(segments, told, drops) {
 		return a.list()
 	}
-	a.markers, a.listed = markers, a.local.Clock.Now()
+	if dir == nil { // claim has made it
+		dir = a.directory()
+	}
+	a.markers, a.listed, a.listedDir = markers, a.local.Clock.Now(), dir
 	a.listedAsSlave.Store(asSlave)
 	return nil
 }

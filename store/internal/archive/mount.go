@@ -5,13 +5,14 @@ import (
 	"fmt"
 	"io/fs"
 	"path"
+	"slices"
 
 	"skylark/internal/vfs"
 	"skylark/store/internal/base"
 )
 
-// The mount point of an absent volume takes writes and deletions without an error, and the next mount undoes them. So a change
-// of an archive's directory counts only if its marker is there afterwards.
+// The mount point of an absent volume takes writes and deletions without an error, and the next mount undoes them. So a
+// change of an archive's directory counts only if its marker is there afterwards.
 
 // UsedName is an object that tells a tier from an unmounted volume, and a file in the store that demands it.
 const UsedName = "tiered.used"
@@ -19,7 +20,7 @@ const UsedName = "tiered.used"
 // The local archive has the same pair, from when its directory exists. The object's dot lets it outlast `rm -r compacted/*`.
 const localUsedName, localMarker = CompactedDir + ".used", ".used"
 
-var errUnmounted = errors.New("the archive's directory has no marker, so its volume may not be mounted")
+var errUnmounted = errors.New("the archive's directory has no marker or is another one, so its volume may not be mounted")
 
 // marker is the name of the object that an unmounted volume lacks.
 func (a *Archive) marker() string {
@@ -43,7 +44,7 @@ func (a *Archive) claim(marked, filled bool) error {
 	switch {
 	case !used && !errors.Is(err, fs.ErrNotExist):
 		return err
-	case used && marked:
+	case used && marked && (filled || !a.moved() || !a.expectsSegments()):
 		return nil
 	case used && !filled:
 		return a.emptyError(file)
@@ -52,6 +53,33 @@ func (a *Archive) claim(marked, filled bool) error {
 		return err
 	}
 	return vfs.WriteFileAtomic(a.local.FS, file, nil, false)
+}
+
+// directory describes the bucket if that is an existing directory, and is nil otherwise.
+func (a *Archive) directory() fs.FileInfo {
+	if dir, ok := a.o.Bucket.(interface{ Stat() (fs.FileInfo, error) }); ok {
+		if info, err := dir.Stat(); err == nil {
+			return info
+		}
+	}
+	return nil
+}
+
+// moved reports whether the tier's path leads to another directory than at the last listing. A mount point has a marker of
+// its own if a broker has ever begun a tier there.
+func (a *Archive) moved() bool {
+	if a.compacts() || a.listedDir == nil {
+		return false
+	}
+	now := a.directory()
+	return now == nil || !vfs.SameFile(a.listedDir, now)
+}
+
+// expectsSegments reports whether the tier had a segment that no master has had a reason to delete.
+func (a *Archive) expectsSegments() bool {
+	a.losses.mu.Lock()
+	defer a.losses.mu.Unlock()
+	return slices.ContainsFunc(a.knownInTier(nil), func(sp span) bool { return a.stillWanted(sp.segment) })
 }
 
 // claimLocal is claim for the local archive. One whose directory was removed is lost and not down, so it begins again.
@@ -97,13 +125,17 @@ func (a *Archive) markLocal() error {
 	return err
 }
 
-// checkMounted fails if the archive is a directory that lacks its marker. It then asks for a listing, which names the remedy.
+// checkMounted fails if the archive is a directory that lacks its marker, or has moved. It then asks for a listing,
+// which names the remedy.
 func (a *Archive) checkMounted() error {
 	dir, ok := a.o.Bucket.(interface{ Exists(name string) error })
 	if !ok || a.compacts() && !a.claimed.Load() {
 		return nil
 	}
 	err := dir.Exists(a.marker())
+	if err == nil && a.moved() {
+		err = errUnmounted
+	}
 	if err == nil {
 		return nil
 	}
