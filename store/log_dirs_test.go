@@ -1,6 +1,7 @@
 package store
 
 import (
+	"io/fs"
 	"path"
 	"strings"
 	"syscall"
@@ -104,6 +105,23 @@ func TestVolumeWithTheOldestFilesIsMissed(t *testing.T) {
 		require.True(t, s.expire())
 		disk = disk.CrashClone(1)
 		require.Equal(t, s.MinPhyOffset(), open("/b", "/a").MinPhyOffset(), "a directory may run empty")
+	})
+}
+
+// wrappedInfos hides which file each FileInfo describes.
+type wrappedInfos struct{ vfs.FS }
+
+func (w wrappedInfos) Stat(name string) (fs.FileInfo, error) {
+	info, err := w.FS.Stat(name)
+	return struct{ fs.FileInfo }{info}, err
+}
+
+func TestFileSystemThatIdentifiesNoDirectoryCountsAsMounted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := openArchived(t, wrappedInfos{vfs.NewMem()}, "/s", tiering)
+		want := s.fill("T", "a", 120)
+		require.True(t, s.expire())
+		s.requireValues("T", want)
 	})
 }
 

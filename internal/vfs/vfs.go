@@ -63,13 +63,14 @@ type FS interface {
 	Lock(name string) (io.Closer, error)
 }
 
-// SameFile is os.SameFile for the results of any FS.Stat.
-func SameFile(a, b fs.FileInfo) bool {
-	if m, ok := a.(memInfo); ok {
-		other, _ := b.(memInfo)
-		return m.node == other.node
+// Replaced reports whether two results of FS.Stat are known to describe different files. An FS with a FileInfo of its own
+// cannot tell.
+func Replaced(was, now fs.FileInfo) bool {
+	if m, ok := was.(memInfo); ok {
+		other, _ := now.(memInfo)
+		return m.node != other.node
 	}
-	return os.SameFile(a, b)
+	return os.SameFile(was, was) && !os.SameFile(was, now)
 }
 
 // File is an open file. ReadAt and WriteAt may be called from several goroutines.

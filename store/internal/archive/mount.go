@@ -22,6 +22,13 @@ const localUsedName, localMarker = CompactedDir + ".used", ".used"
 
 var errUnmounted = errors.New("the archive's directory has no marker or is another one, so its volume may not be mounted")
 
+// mountable is a bucket in a directory; see objstore.Dir.
+type mountable interface {
+	Exists(name string) error
+	Stat() (fs.FileInfo, error)
+	Removed() (bool, error)
+}
+
 // marker is the name of the object that an unmounted volume lacks.
 func (a *Archive) marker() string {
 	if a.compacts() {
@@ -57,7 +64,7 @@ func (a *Archive) claim(marked, filled bool) error {
 
 // directory describes the bucket if that is an existing directory, and is nil otherwise.
 func (a *Archive) directory() fs.FileInfo {
-	if dir, ok := a.o.Bucket.(interface{ Stat() (fs.FileInfo, error) }); ok {
+	if dir, ok := a.o.Bucket.(mountable); ok {
 		if info, err := dir.Stat(); err == nil {
 			return info
 		}
@@ -72,7 +79,7 @@ func (a *Archive) moved() bool {
 		return false
 	}
 	now := a.directory()
-	return now == nil || !vfs.SameFile(a.listedDir, now)
+	return now == nil || vfs.Replaced(a.listedDir, now)
 }
 
 // expectsSegments reports whether the tier had a segment that no master has had a reason to delete.
@@ -84,7 +91,7 @@ func (a *Archive) expectsSegments() bool {
 
 // claimLocal is claim for the local archive. One whose directory was removed is lost and not down, so it begins again.
 func (a *Archive) claimLocal(marked, filled bool) error {
-	dir, ok := a.o.Bucket.(interface{ Removed() (bool, error) })
+	dir, ok := a.o.Bucket.(mountable)
 	if !ok {
 		return nil
 	}
@@ -128,7 +135,7 @@ func (a *Archive) markLocal() error {
 // checkMounted fails if the archive is a directory that lacks its marker, or has moved. It then asks for a listing,
 // which names the remedy.
 func (a *Archive) checkMounted() error {
-	dir, ok := a.o.Bucket.(interface{ Exists(name string) error })
+	dir, ok := a.o.Bucket.(mountable)
 	if !ok || a.compacts() && !a.claimed.Load() {
 		return nil
 	}

@@ -64,7 +64,7 @@ func (l *DirectoryLocks) CheckLogDirs(o *base.Settings) error {
 		if base.IgnoreNotExist(err) != nil {
 			return fmt.Errorf("store: %w", err)
 		}
-		if err != nil || !vfs.SameFile(locked, info) {
+		if err != nil || vfs.Replaced(locked, info) {
 			return fmt.Errorf("store: the log directory %s was unmounted or replaced; put it back", dir)
 		}
 	}
