@@ -22,9 +22,9 @@ type KeyOrder struct {
 	Ending bool
 }
 
-// addKeyed adds the queues that are ordered by key to the result of Unacked.
-func (s *Service) addKeyed(out map[GroupQueue]Unacked, group string, from codec.QueueOffset) {
-	t, set, unfinished := s.table.Load(), s.o.Settings(), map[GroupQueue][2][]codec.QueueOffset{}
+// addKeyed adds the queues that are ordered by key to the result of Unacked. It returns their open and held messages.
+func (s *Service) addKeyed(out map[GroupQueue]Unacked, group string, from codec.QueueOffset) offsetLists {
+	t, set, unfinished := s.table.Load(), s.o.Settings(), offsetLists{}
 	t.eachKeyed(func(d *deliveries) {
 		k, key := d.keyed, GroupQueue{d.topic, d.group, d.queueID}
 		if group != "" && d.group != group || !s.standsAt(d.queueKey, k.Floor()) {
@@ -51,13 +51,13 @@ func (s *Service) addKeyed(out map[GroupQueue]Unacked, group string, from codec.
 				}
 			}
 		}
-		u.pending = append(u.pending, open, held)
-		out[key], unfinished[key] = u, [2][]codec.QueueOffset{open, held}
+		out[key], unfinished[key] = u, [][]codec.QueueOffset{open, held}
 	})
 	for q, offsets := range unfinished { // without the locks, since it may read the disk
 		k := out[q].ByKey
 		k.Open, k.Held = k.Open+s.countStored(q, offsets[0]), s.countStored(q, offsets[1])
 	}
+	return unfinished
 }
 
 // BlockedKey is a message group whose first unfinished message has failed, or has been with a consumer for a while.

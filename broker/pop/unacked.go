@@ -23,11 +23,10 @@ type Unacked struct {
 	AckedAhead int64
 	// ByKey is set, in place of AckedAhead, if the queue is ordered by key. Count may be 0 then.
 	ByKey *KeyOrder
-
-	// These are for Unfinished: the offsets of the open and held messages, and those that AckedAhead counts.
-	pending [][]codec.QueueOffset
-	acked   []codec.QueueOffset
 }
+
+// offsetLists has some lists of offsets for each queue.
+type offsetLists map[GroupQueue][][]codec.QueueOffset
 
 func (u *Unacked) add(at codec.QueueOffset) {
 	if u.Count++; u.Count == 1 || at < u.First {
@@ -38,7 +37,13 @@ func (u *Unacked) add(at codec.QueueOffset) {
 
 // Unacked covers the messages from an offset on, of one group or with "" of all. It may wait for the disk.
 func (s *Service) Unacked(group string, from codec.QueueOffset) map[GroupQueue]Unacked {
-	out := map[GroupQueue]Unacked{}
+	out, _, _ := s.unacked(group, from)
+	return out
+}
+
+// unacked also returns the offsets of the open and held messages, and those that AckedAhead counts.
+func (s *Service) unacked(group string, from codec.QueueOffset) (out map[GroupQueue]Unacked, pending, ahead offsetLists) {
+	out, pending, ahead = map[GroupQueue]Unacked{}, offsetLists{}, offsetLists{}
 	add := func(k queueKey, offsets []codec.QueueOffset, ordered bool) {
 		q, first := GroupQueue{k.topic, k.group, k.queueID}, from
 		if st, ok := s.o.Store.(*store.MessageStore); ok && st.Horizon(k.topic).Before > 0 { // hidden messages do not return
@@ -51,14 +56,16 @@ func (s *Service) Unacked(group string, from codec.QueueOffset) map[GroupQueue]U
 			}
 		}
 		if u.Count > 0 {
-			u.Ordered, u.pending = ordered, append(u.pending, offsets)
-			out[q] = u
+			u.Ordered = ordered
+			out[q], pending[q] = u, append(pending[q], offsets)
 		}
 	}
 	for k, offsets := range s.openOffsets(group) {
 		add(k, offsets, false)
 	}
-	s.addKeyed(out, group, from)
+	for q, lists := range s.addKeyed(out, group, from) {
+		pending[q] = append(pending[q], lists...)
+	}
 	orders := map[queueKey]*orderInfo{}
 	s.order.each(func(k queueKey, o *orderInfo) {
 		if group == "" || k.group == group {
@@ -88,26 +95,29 @@ func (s *Service) Unacked(group string, from codec.QueueOffset) map[GroupQueue]U
 				later = append(later, at)
 			}
 		}
-		u.AckedAhead, u.acked = s.countStored(q, later), later
-		out[q] = u
+		u.AckedAhead = s.countStored(q, later)
+		out[q], ahead[q] = u, append(ahead[q], later)
 	}
-	return out
+	return out, pending, ahead
 }
 
-// Unfinished counts the messages in [first, end) that a group has not finished. u is the queue's entry in the result of
-// Unacked from offset 0. It may wait for the disk.
-func (s *Service) Unfinished(q GroupQueue, u Unacked, first, end codec.QueueOffset) int64 {
-	next, _ := s.Position(q.Topic, q.Group, q.QueueID)
-	if u.ByKey != nil {
-		next = max(next, u.ByKey.Next)
+// Unfinished returns Unacked for all groups, and a function that counts the messages in [first, end) that a group has not
+// finished. Both may wait for the disk.
+func (s *Service) Unfinished() (map[GroupQueue]Unacked, func(q GroupQueue, first, end codec.QueueOffset) int64) {
+	open, pending, ahead := s.unacked("", 0)
+	return open, func(q GroupQueue, first, end codec.QueueOffset) int64 {
+		next, _ := s.Position(q.Topic, q.Group, q.QueueID)
+		if k := open[q].ByKey; k != nil {
+			next = max(next, k.Next)
+		}
+		count := func(lists offsetLists, from, to codec.QueueOffset) int64 {
+			offsets := slices.DeleteFunc(slices.Concat(lists[q]...), func(at codec.QueueOffset) bool { return at < from || at >= to })
+			slices.Sort(offsets)
+			return s.countStored(q, slices.Compact(offsets))
+		}
+		next = min(max(next, first), end)
+		return count(pending, first, next) + int64(end-next) - count(ahead, next, end)
 	}
-	count := func(from, to codec.QueueOffset, lists ...[]codec.QueueOffset) int64 {
-		offsets := slices.DeleteFunc(slices.Concat(lists...), func(at codec.QueueOffset) bool { return at < from || at >= to })
-		slices.Sort(offsets)
-		return s.countStored(q, slices.Compact(offsets))
-	}
-	next = min(max(next, first), end)
-	return count(first, next, u.pending...) + int64(end-next) - count(next, end, u.acked)
 }
 
 // countStored counts those of some ascending offsets whose messages are neither compacted away nor hidden retries. It may

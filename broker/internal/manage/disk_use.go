@@ -79,7 +79,8 @@ func (svc *Service) PreviewRetention(h *insight.RetentionHeader) (*insight.Reten
 	if bytes == 0 {
 		return p, nil
 	}
-	byQueue, worst, open := map[pop.GroupQueue]int64{}, int64(0), svc.Unacked("", 0)
+	byQueue, worst := map[pop.GroupQueue]int64{}, int64(0)
+	open, unfinished := svc.o.Pop.Unfinished()
 	for _, g := range svc.o.Groups.All() {
 		var sum int64
 		svc.EachQueue(g.Name, open, func(q insight.Queue) {
@@ -88,11 +89,11 @@ func (svc *Service) PreviewRetention(h *insight.RetentionHeader) (*insight.Reten
 				if n > 0 {
 					kept := lost(q.Topic, q.ID, svc.archivedFrom(q, storeconf.Hours(h.Hours)))
 					key := pop.GroupQueue{Topic: q.Topic, Group: g.Name, QueueID: q.ID}
-					if u, popped := open[key]; popped { // most of them may be finished
+					if _, popped := open[key]; popped { // most of them may be finished
 						stays := codec.QueueOffset(sort.Search(int(q.End), func(at int) bool {
 							return lost(q.Topic, q.ID, codec.QueueOffset(at)) == 0
 						}))
-						n = svc.o.Pop.Unfinished(key, u, stays-codec.QueueOffset(n), stays-codec.QueueOffset(kept))
+						n = unfinished(key, stays-codec.QueueOffset(n), stays-codec.QueueOffset(kept))
 					} else {
 						n -= kept
 					}

@@ -66,7 +66,7 @@ func (svc *Service) PreviewLoss(h *insight.LossHeader) (*insight.Loss, error) {
 		return loss, nil
 	}
 	svc.o.Horizons.AwaitQueues(svc.o.Horizons.LogEnd())
-	open := svc.Unacked("", 0)
+	_, unfinished := svc.o.Pop.Unfinished()
 	for _, name := range append(lite.Queues(svc.o.Store, t.Name), t.Name) {
 		groups := svc.GroupsOf(name)
 		if name == t.Name {
@@ -83,8 +83,7 @@ func (svc *Service) PreviewLoss(h *insight.LossHeader) (*insight.Loss, error) {
 				loss.Messages += int64(max(end-first, 0))
 			}
 			for _, g := range groups {
-				key := pop.GroupQueue{Topic: name, Group: g, QueueID: id}
-				if n := svc.o.Pop.Unfinished(key, open[key], first, end); n > 0 {
+				if n := unfinished(pop.GroupQueue{Topic: name, Group: g, QueueID: id}, first, end); n > 0 {
 					loss.Unread[g] += n
 				}
 			}
