@@ -14,6 +14,7 @@ import (
 
 	"skylark/client"
 	"skylark/codec"
+	"skylark/codec/body"
 	"skylark/internal/testkit/short"
 	"skylark/test/internal/rig"
 )
@@ -68,6 +69,28 @@ func (p *process) stop(t *testing.T) {
 // dial connects to the broker; an error is that of one that was killed.
 func (p *process) dial() (*client.Conn, error) {
 	return client.Dial(context.Background(), p.Addr(), client.Options{CallTimeout: 20 * time.Second})
+}
+
+// runtimeInfo is empty if the broker does not answer.
+func (p *process) runtimeInfo() map[string]string {
+	c, err := p.dial()
+	if err != nil {
+		return nil
+	}
+	defer c.Close()
+	answer, err := c.Call(context.Background(), codec.NewRequest(codec.ReqGetBrokerRuntimeInfo))
+	var info body.KVTable
+	if err != nil || body.Decode(answer.Body, &info) != nil {
+		return nil
+	}
+	return info.Table
+}
+
+// awaitDispatch waits until the queues show every acknowledged message. SEND_OK may come a moment before that.
+func (p *process) awaitDispatch(t *testing.T) {
+	t.Helper()
+	require.NoError(t, rig.Poll(20*time.Second, func() bool { return p.runtimeInfo()["dispatchBehindBytes"] == "0" }),
+		"the queues stay behind the log")
 }
 
 // acked are the bodies that were acknowledged, with their queue and offset.
@@ -181,6 +204,7 @@ func eachPulled(t *testing.T, c *client.Conn, h codec.PullMessageHeader, f func(
 // readAll pulls every queue from its begin and checks that offsets have no gaps.
 func readAll(t *testing.T, p *process) map[string]place {
 	t.Helper()
+	p.awaitDispatch(t)
 	c, err := p.dial()
 	require.NoError(t, err)
 	defer c.Close()

@@ -10,7 +10,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"skylark/codec"
-	"skylark/codec/body"
 	"skylark/internal/testkit/short"
 )
 
@@ -58,17 +57,8 @@ func TestKillLosesNoTimer(t *testing.T) {
 
 // timerIdle tells that no message waits for its time.
 func timerIdle(p *process) bool {
-	c, err := p.dial()
-	if err != nil {
-		return false
-	}
-	defer c.Close()
-	answer, err := c.Call(context.Background(), codec.NewRequest(codec.ReqGetBrokerRuntimeInfo))
-	var info body.KVTable
-	if err != nil || body.Decode(answer.Body, &info) != nil {
-		return false
-	}
-	return info.Table["timerCongestNum"] == "0" && info.Table["timerOffsetBehind"] == "0"
+	info := p.runtimeInfo()
+	return info["timerCongestNum"] == "0" && info["timerOffsetBehind"] == "0"
 }
 
 // delivered is how many messages the topic's queues have.

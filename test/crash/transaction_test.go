@@ -129,11 +129,8 @@ func TestKillSettlesTransactionsOnce(t *testing.T) {
 	beat.Body = data
 	_, err = c.Call(context.Background(), beat)
 	require.NoError(t, err)
-	require.Eventually(t, func() bool {
-		answer, err := c.Call(context.Background(), codec.NewRequest(codec.ReqGetBrokerRuntimeInfo))
-		var info body.KVTable
-		return err == nil && body.Decode(answer.Body, &info) == nil && info.Table["transactionOpen"] == "0"
-	}, time.Minute, 100*time.Millisecond, "open transactions are asked about and rolled back")
+	require.Eventually(t, func() bool { return p.runtimeInfo()["transactionOpen"] == "0" }, time.Minute, 100*time.Millisecond,
+		"open transactions are asked about and rolled back")
 	found := readAll(t, p)
 	o.mu.Lock()
 	defer o.mu.Unlock()
