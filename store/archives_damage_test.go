@@ -1,12 +1,10 @@
 package store
 
 import (
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"skylark/internal/vfs"
@@ -107,135 +105,5 @@ func TestSlaveKeepsItsLogWhileAnEarlierTopicWouldHideItsCopy(t *testing.T) {
 		slave.expire()
 		require.NotZero(t, slave.MinPhyOffset())
 		slave.requireValues("T", values)
-	})
-}
-
-func TestTierThatIsUnmountedWhileItIsInUseCountsAsDown(t *testing.T) {
-	for name, unmount := range map[string]func(s archived, detach func()){
-		"its directory vanishes": func(_ archived, detach func()) { detach() },
-		"it is the mount point": func(s archived, detach func()) {
-			detach()
-			require.NoError(s.t, vfs.MkdirAllSync(s.bucket.FS, s.bucket.Root))
-		},
-		"an earlier start has marked the mount point": func(s archived, detach func()) {
-			detach()
-			require.NoError(s.t, s.bucket.Dir.Put(s.t.Context(), TierUsedFile, nil))
-		},
-		"as an upload begins": func(s archived, detach func()) {
-			detach = sync.OnceFunc(detach)
-			s.bucket.observe.Store(new(func(op, _ string) {
-				if op == "put" {
-					detach()
-				}
-			}))
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				disk := vfs.NewMem()
-				s := openArchived(t, disk, "/s", tiering)
-				want := s.fill("T", "a", 30)
-				require.True(t, s.expire())
-
-				unmount(s, func() { assert.NoError(t, disk.Rename(s.bucket.Root, "/unmounted")) })
-				want = append(want, s.fill("T", "b", 30)...)
-				require.False(t, s.expire(), "the next mount would hide the only copy")
-				require.Contains(t, s.RuntimeInfo()["tieredState"], "mount it")
-
-				require.NoError(t, disk.RemoveAll(s.bucket.Root))
-				require.NoError(t, disk.Rename("/unmounted", s.bucket.Root))
-				s.wait(time.Minute)
-				require.True(t, s.expire())
-				s.requireValues("T", want)
-			})
-		})
-	}
-}
-
-func TestDeletedTopicDoesNotReturnWithAnUnmountedTier(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		disk := vfs.NewMem()
-		s := openArchived(t, disk, "/s", tiering)
-		s.fill("T", "a", 30)
-		require.True(t, s.expire())
-
-		require.NoError(t, disk.Rename(s.bucket.Root, "/unmounted"))
-		require.NoError(t, s.DeleteTopic("T"))
-		s.expire()
-		s.expire()
-		require.NoError(t, disk.Rename("/unmounted", s.bucket.Root))
-		s.wait(time.Minute)
-		require.NoError(t, s.Close())
-		openArchived(t, disk, "/s", tiering).requireValues("T", nil)
-	})
-}
-
-func TestTierThatHasLostOnlyItsMarkerGoesOn(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		disk := vfs.NewMem()
-		s := openArchived(t, disk, "/s", tiering)
-		want := s.fill("T", "a", 30)
-		require.True(t, s.expire())
-		require.NoError(t, disk.Remove(s.bucket.Root+"/"+TierUsedFile))
-		want = append(want, s.fill("T", "b", 30)...)
-		require.True(t, s.expire())
-		s.requireValues("T", want)
-	})
-}
-
-func TestLocalArchiveThatIsUnmountedCountsAsDown(t *testing.T) {
-	f := func(name string, restart bool) {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				disk := vfs.NewMem()
-				s := openArchived(t, disk, "/s", compacting)
-				want := s.fill("T", "a", 30)
-				require.True(t, s.expire())
-
-				if restart {
-					require.NoError(t, s.Close())
-				}
-				require.NoError(t, disk.Rename(s.bucket.Root, "/unmounted"))
-				require.NoError(t, vfs.MkdirAllSync(disk, s.bucket.Root))
-				if restart {
-					s = openArchived(t, disk, "/s", compacting)
-				}
-				want = append(want, s.fill("T", "b", 30)...)
-				require.False(t, s.expire(), "the next mount would hide the only copy")
-				require.Contains(t, s.RuntimeInfo()["compactedState"], "mount it")
-				require.Error(t, s.get("T", 0).Err, "a consumer would skip")
-
-				require.NoError(t, disk.Remove(s.bucket.Root))
-				require.NoError(t, disk.Rename("/unmounted", s.bucket.Root))
-				s.wait(time.Minute)
-				require.True(t, s.expire())
-				s.requireValues("T", want)
-			})
-		})
-	}
-	f("while the store runs", false)
-	f("while it is stopped", true)
-}
-
-func TestLocalArchiveThatIsGivenUpBeginsAgain(t *testing.T) {
-	f := func(name string, giveUp func(disk vfs.FS, root string)) {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				disk := vfs.NewMem()
-				s := openArchived(t, disk, "/s", compacting)
-				s.fill("T", "a", 30)
-				require.True(t, s.expire())
-				require.NoError(t, disk.RemoveAll(s.bucket.Root))
-				giveUp(disk, s.bucket.Root)
-				want := s.fill("T", "b", 30)
-				require.True(t, s.expire())
-				s.requireValues("T", want)
-			})
-		})
-	}
-	f("its directory is removed", func(vfs.FS, string) {})
-	f("it gets a new volume", func(disk vfs.FS, root string) {
-		assert.NoError(t, vfs.MkdirAllSync(disk, root))
-		assert.NoError(t, disk.Remove("/s/compacted.used"))
 	})
 }

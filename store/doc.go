@@ -29,6 +29,7 @@
 //	queueEnds.lost                       ours: lost records that may be the last of a queue (package recovery)
 //	compacted/, tiered.used              ours: compacted and tiered messages (package archive)
 //	compacted.used                       ours: compacted/ must have its marker (package archive)
+//	tiered.stamp, compacted.stamp        ours: the least stamp that an archive's directory must have (package archive)
 //	tiered.inventory, compacted.lost     ours: the segments that reads must not pass over (package archive)
 //	archiveInventory                     ours: the local archive of a replica when it was last complete (package archive)
 //	logGap                               ours: what a replica lacks because its log began late (package archive)

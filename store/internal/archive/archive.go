@@ -7,7 +7,6 @@ import (
 	"io/fs"
 	"math"
 	"strconv"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -122,8 +121,10 @@ type Archive struct {
 	unproven          unprovenQueues
 	uncertain         uncertainSegments
 	losses            tierLosses
-	claimed           atomic.Bool // the local archive must have its marker
-	claiming          sync.Mutex  // held while that is written
+	directory         atomic.Pointer[fs.FileInfo] // the one that was claimed; nil unless the bucket is a directory
+	claimed           atomic.Bool                 // the archive must have its marker
+	claiming          sync.Mutex                  // held while that is written, and for stamps
+	stamps            []int64                     // those that the directory is known to have
 	// inherited is the end of the log at the start. Only records before it can have lost their queues to Java's broker.
 	inherited atomic.Int64
 	javaEnd   atomic.Int64 // javaLog.End, or 0
@@ -131,8 +132,7 @@ type Archive struct {
 
 	work            sync.Mutex // held while the bucket is changed or listed, and for the next fields; readers never take it
 	listed, tidied  time.Time
-	listedDir       fs.FileInfo // nil unless the bucket is a directory
-	relists         int         // periodic listings since this broker became a slave
+	relists         int // periodic listings since this broker became a slave
 	backOff         backOff
 	markers         map[string]bool // objects other than segments
 	uploads         map[base.QueueKey]*upload
@@ -331,34 +331,21 @@ func (a *Archive) load() error {
 }
 
 func (a *Archive) list() error {
-	var segments []*segment
-	markers, asSlave := map[string]bool{}, a.asSlave()
+	asSlave := a.asSlave()
 	told, drops := a.losses.beforeListing()
-	dir := a.directory()
-	err := a.o.Bucket.List(a.ctx, func(name string, size int64) {
-		if s := parseName(name); s != nil {
-			s.stored, segments = size, append(segments, s)
-		} else if name == a.marker() || strings.HasSuffix(name, importedSuffix) {
-			markers[name] = true
-		}
-	})
-	if err == nil && a.compacts() {
-		err = a.claimLocal(markers[localMarker], len(segments) > 0)
-	} else if err == nil {
-		err = a.claim(markers[UsedName], len(segments) > 0)
+	found, err := a.listBucket()
+	if err == nil {
+		err = a.claim(found)
 	}
 	if err != nil {
 		return bucketError{err}
 	}
 	if a.compacts() {
-		a.replaceCatalog(segments)
-	} else if !a.replaceTierCatalog(segments, told, drops) {
+		a.replaceCatalog(found.segments)
+	} else if !a.replaceTierCatalog(found.segments, told, drops) {
 		return a.list()
 	}
-	if dir == nil { // claim has made it
-		dir = a.directory()
-	}
-	a.markers, a.listed, a.listedDir = markers, a.local.Clock.Now(), dir
+	a.markers, a.listed = found.markers, a.local.Clock.Now()
 	a.listedAsSlave.Store(asSlave)
 	return nil
 }

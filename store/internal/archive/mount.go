@@ -5,20 +5,20 @@ import (
 	"fmt"
 	"io/fs"
 	"path"
-	"slices"
+	"strings"
 
 	"skylark/internal/vfs"
 	"skylark/store/internal/base"
 )
 
 // The mount point of an absent volume takes writes and deletions without an error, and the next mount undoes them. So a
-// change of an archive's directory counts only if its marker is there afterwards.
+// listing counts only if it shows the archive that the store has used, and a change only if the directory is still that one.
 
 // UsedName is an object that tells a tier from an unmounted volume, and a file in the store that demands it.
 const UsedName = "tiered.used"
 
-// The local archive has the same pair, from when its directory exists. The object's dot lets it outlast `rm -r compacted/*`.
-const localUsedName, localMarker = CompactedDir + ".used", ".used"
+// localMarker is that object in the local archive, from when its directory exists. The dot lets it outlast `rm -r compacted/*`.
+const localMarker = ".used"
 
 var errUnmounted = errors.New("the archive's directory has no marker or is another one, so its volume may not be mounted")
 
@@ -29,6 +29,28 @@ type mountable interface {
 	Removed() (bool, error)
 }
 
+// listing is what a bucket holds.
+type listing struct {
+	segments  []*segment
+	markers   map[string]bool
+	stamps    []int64
+	directory *fs.FileInfo // from before the listing; see statDirectory
+}
+
+func (a *Archive) listBucket() (listing, error) {
+	found := listing{markers: map[string]bool{}, directory: a.statDirectory()}
+	err := a.o.Bucket.List(a.ctx, func(name string, size int64) {
+		if s := parseName(name); s != nil {
+			s.stored, found.segments = size, append(found.segments, s)
+		} else if stamp, ok := parseStamp(name); ok {
+			found.stamps = append(found.stamps, stamp)
+		} else if name == a.marker() || strings.HasSuffix(name, importedSuffix) {
+			found.markers[name] = true
+		}
+	})
+	return found, err
+}
+
 // marker is the name of the object that an unmounted volume lacks.
 func (a *Archive) marker() string {
 	if a.compacts() {
@@ -37,99 +59,102 @@ func (a *Archive) marker() string {
 	return UsedName
 }
 
-func (a *Archive) emptyError(file string) error {
-	return fmt.Errorf("store: %s storage is empty, but was in use: mount it or correct the settings; to give up its messages, "+
-		"remove %s", a.Kind(), file)
-}
+// usedFile exists while the store demands the archive that it has used. An operator removes it to accept another one.
+func (a *Archive) usedFile() string { return path.Join(a.local.RootDir, a.Kind()+".used") }
 
-// claim is given whether a listing has UsedName and segments. It refuses an empty tier if the store has used one: consumers
-// would skip all that the right one holds.
-func (a *Archive) claim(marked, filled bool) error {
-	file := path.Join(a.local.RootDir, UsedName)
-	_, err := a.local.FS.Stat(file)
-	used := err == nil
-	switch {
-	case !used && !errors.Is(err, fs.ErrNotExist):
-		return err
-	case used && marked && (filled || !a.moved() || !a.expectsSegments()):
-		return nil
-	case used && !filled:
-		return a.emptyError(file)
-	}
-	if err := a.o.Bucket.Put(a.ctx, UsedName, nil); err != nil || used {
-		return err
-	}
-	return vfs.WriteFileAtomic(a.local.FS, file, nil, false)
-}
-
-// directory describes the bucket if that is an existing directory, and is nil otherwise.
-func (a *Archive) directory() fs.FileInfo {
-	if dir, ok := a.o.Bucket.(mountable); ok {
-		if info, err := dir.Stat(); err == nil {
-			return info
-		}
-	}
-	return nil
-}
-
-// moved reports whether the tier's path leads to another directory than at the last listing. A mount point has a marker of
-// its own if a broker has ever begun a tier there.
-func (a *Archive) moved() bool {
-	if a.compacts() || a.listedDir == nil {
-		return false
-	}
-	now := a.directory()
-	return now == nil || vfs.Replaced(a.listedDir, now)
-}
-
-// expectsSegments reports whether the tier had a segment that no master has had a reason to delete.
-func (a *Archive) expectsSegments() bool {
-	a.losses.mu.Lock()
-	defer a.losses.mu.Unlock()
-	return slices.ContainsFunc(a.knownInTier(nil), func(sp span) bool { return a.stillWanted(sp.segment) })
-}
-
-// claimLocal is claim for the local archive. One whose directory was removed is lost and not down, so it begins again.
-func (a *Archive) claimLocal(marked, filled bool) error {
-	dir, ok := a.o.Bucket.(mountable)
-	if !ok {
-		return nil
-	}
-	file := path.Join(a.local.RootDir, localUsedName)
-	_, err := a.local.FS.Stat(file)
-	used := err == nil
-	removed, dirErr := dir.Removed()
-	if err = errors.Join(base.IgnoreNotExist(err), dirErr); err != nil {
-		return err
-	}
-	switch {
-	case removed && used:
-		if err := errors.Join(a.local.FS.Remove(file), a.local.FS.SyncDir(a.local.RootDir)); err != nil {
-			return err
-		}
-	case used && !marked && !filled:
-		a.claimed.Store(true)
-		return a.emptyError(file)
-	}
-	if a.claimed.Store(used && marked && !removed); !removed {
-		_ = a.markLocal() // a full disk needs the listing to free a log file, and the next put tries again
-	}
-	return nil
-}
-
-// markLocal writes the local archive's marker, and then the file that demands it.
-func (a *Archive) markLocal() error {
+// claim refuses a listing of anything but the archive that the store has used: consumers would skip what that one holds.
+func (a *Archive) claim(found listing) error {
 	a.claiming.Lock()
 	defer a.claiming.Unlock()
-	if a.claimed.Load() {
-		return nil
+	_, err := a.local.FS.Stat(a.usedFile())
+	used, marked := err == nil, found.markers[a.marker()]
+	if err = base.IgnoreNotExist(err); err != nil {
+		return err
 	}
-	err := a.o.Bucket.Put(a.ctx, localMarker, nil)
+	if dir, ok := a.o.Bucket.(mountable); ok && a.compacts() {
+		if removed, err := dir.Removed(); err != nil {
+			return err
+		} else if removed {
+			return a.beginAgain(used)
+		}
+	}
+	a.stamps = found.stamps
+	saved, problem := a.savedStamp(), ""
+	switch {
+	case used && !marked && len(found.segments) == 0:
+		problem = "is empty, but was in use"
+	case used && a.lastStamp() < saved && a.checksStamps():
+		problem = "is an older copy of the one in use, or another one"
+	}
+	if problem != "" {
+		a.claimed.Store(true)
+		return fmt.Errorf("store: %s storage %s: mount it or correct the settings; to give up the messages that it lacks, "+
+			"remove %s", a.Kind(), problem, a.usedFile())
+	}
+	a.directory.Store(found.directory)
+	if a.claimed.Store(used && marked); !used || !marked {
+		err = a.mark()
+	} else if saved == 0 || a.lastStamp() < saved {
+		a.warnUnstamped(a.stamp(0))
+	}
+	if a.compacts() {
+		return nil // a full disk needs the listing to free a log file, and the next put tries again
+	}
+	return err
+}
+
+// beginAgain is for a local archive whose directory was removed. It is lost, and not down.
+func (a *Archive) beginAgain(used bool) error {
+	if used {
+		if err := errors.Join(a.local.FS.Remove(a.usedFile()), a.local.FS.SyncDir(a.local.RootDir)); err != nil {
+			return err
+		}
+	}
+	a.claimed.Store(false)
+	a.directory.Store(nil)
+	return nil
+}
+
+// mark makes the bucket the store's archive. The file that demands it comes last. The caller holds claiming.
+func (a *Archive) mark() error {
+	err := a.o.Bucket.Put(a.ctx, a.marker(), nil)
 	if err == nil {
-		err = vfs.WriteFileAtomic(a.local.FS, path.Join(a.local.RootDir, localUsedName), nil, false)
+		a.directory.CompareAndSwap(nil, a.statDirectory()) // the put has made it
+		err = a.stamp(0)
+	}
+	if err == nil {
+		if _, err = a.local.FS.Stat(a.usedFile()); errors.Is(err, fs.ErrNotExist) { // a tier's has its numbering
+			err = vfs.WriteFileAtomic(a.local.FS, a.usedFile(), nil, false)
+		}
 	}
 	a.claimed.Store(err == nil)
 	return err
+}
+
+// markLocal marks the local archive before its first object.
+func (a *Archive) markLocal() error {
+	a.claiming.Lock()
+	defer a.claiming.Unlock()
+	if !a.compacts() || a.claimed.Load() {
+		return nil
+	}
+	return a.mark()
+}
+
+// statDirectory describes the bucket if that is an existing directory, and is nil otherwise.
+func (a *Archive) statDirectory() *fs.FileInfo {
+	if dir, ok := a.o.Bucket.(mountable); ok {
+		if info, err := dir.Stat(); err == nil {
+			return &info
+		}
+	}
+	return nil
+}
+
+// moved reports whether the archive's path leads to another directory than the one that was listed.
+func (a *Archive) moved() bool {
+	was, now := a.directory.Load(), a.statDirectory()
+	return was != nil && (now == nil || vfs.Replaced(*was, *now))
 }
 
 // checkMounted fails if the archive is a directory that lacks its marker, or has moved. It then asks for a listing,
@@ -155,14 +180,20 @@ func (a *Archive) checkMounted() error {
 // putMounted is Bucket.Put, but leaves no object in a mount point, which would then pass for the archive.
 func (a *Archive) putMounted(name string, object []byte) error {
 	err := a.checkMounted()
-	if err == nil && a.compacts() {
+	if err == nil {
 		err = a.markLocal()
 	}
 	if err != nil {
 		a.Wake() // an idle archive would not make the listing
 		return err
 	}
-	if err = a.o.Bucket.Put(a.ctx, name, object); err == nil {
+	return a.putChecked(name, object)
+}
+
+// putChecked takes an object back if the directory has turned out to be another one.
+func (a *Archive) putChecked(name string, object []byte) error {
+	err := a.o.Bucket.Put(a.ctx, name, object)
+	if err == nil {
 		err = a.checkMounted()
 	}
 	if errors.Is(err, errUnmounted) {

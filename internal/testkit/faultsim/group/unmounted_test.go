@@ -1,14 +1,27 @@
 package group
 
 import (
+	"context"
+	"strings"
 	"testing"
 	"time"
+
+	"skylark/internal/clock"
+	"skylark/internal/objstore"
+	"skylark/internal/vfs"
 )
 
-// unmountTier leaves every broker a bare mount point. mount hides what they have written there, and waits for their pause.
-func (r *rig) unmountTier() (mount func()) {
+// unmountTier leaves every broker a mount point, which is bare or has a copy from before the tier's first stamp. mount hides
+// what they have written there, and waits for their pause.
+func (r *rig) unmountTier(bare bool) (mount func()) {
 	r.note("the tier is unmounted")
 	sure(0, r.tier.Rename("/tier", "/unmounted"))
+	ctx, volume := context.Background(), objstore.Dir{FS: r.tier, Clock: clock.System, Root: "/unmounted"}
+	sure(0, volume.List(ctx, func(name string, _ int64) {
+		if !bare && !strings.HasPrefix(name, "#stamp") {
+			sure(0, objstore.Dir{FS: r.tier, Root: "/tier"}.Put(ctx, name, sure(vfs.ReadFile(r.tier, "/unmounted/"+name))))
+		}
+	}))
 	return func() {
 		r.note("the tier is mounted")
 		sure(0, r.tier.RemoveAll("/tier"))
@@ -20,7 +33,7 @@ func (r *rig) unmountTier() (mount func()) {
 // tierIsUnmounted lets log files expire and a broker fail meanwhile.
 func (w *world) tierIsUnmounted() {
 	w.repairAll()
-	mount := w.unmountTier()
+	mount := w.unmountTier(w.rnd.IntN(2) == 0)
 	w.expireSome()
 	elapse(w.upTo(10 * time.Second))
 	m := pick(w.rnd, w.brokers...)
@@ -33,16 +46,20 @@ func (w *world) tierIsUnmounted() {
 
 func TestLogOutlastsAnUnmountedTier(t *testing.T) {
 	t.Parallel()
-	withArchives(t, majority+syncFlush+tiered, func(a *archives, master *machine) {
-		mount := a.unmountTier()
-		a.sendToBoth(master, 20)
-		end := a.rollLog(master)
-		for _, m := range a.brokers {
-			m.backdate(end)
-		}
-		elapse(time.Minute)
-		mount()
-		a.expireLog(master)
-		a.expectEverywhere()
-	})
+	for name, bare := range map[string]bool{"the mount point is bare": true, "it has an older copy": false} {
+		t.Run(name, func(t *testing.T) {
+			withArchives(t, majority+syncFlush+tiered, func(a *archives, master *machine) {
+				mount := a.unmountTier(bare)
+				a.sendToBoth(master, 20)
+				end := a.rollLog(master)
+				for _, m := range a.brokers {
+					m.backdate(end)
+				}
+				elapse(time.Minute)
+				mount()
+				a.expireLog(master)
+				a.expectEverywhere()
+			})
+		})
+	}
 }
