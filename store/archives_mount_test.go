@@ -1,8 +1,12 @@
 package store
 
 import (
+	"errors"
 	"path"
+	"strings"
 	"sync"
+	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -196,7 +200,7 @@ func TestOlderCopyOfAnArchiveCountsAsDown(t *testing.T) {
 	}
 }
 
-// Nothing tells two equal copies apart, so the store goes on in the mount point.
+// The store has gone on in the mount point after the copy was made.
 func TestVolumeThatHidesNewerSegmentsCountsAsDownUntilItHasThem(t *testing.T) {
 	inBothArchives(t, func(t *testing.T, disk *vfs.MemFS, compact bool) {
 		s := openArchived(t, disk, "/s", compact)
@@ -279,7 +283,7 @@ func TestMountPointWhoseSegmentsWereMovedCountsAsDown(t *testing.T) {
 	})
 }
 
-func TestReplicasAcceptEachOthersStampsAndLeaveFew(t *testing.T) {
+func TestReplicasAcceptEachOthersStampsAndLeaveOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := vfs.NewMem()
 		master, slave := openArchived(t, disk, "/m", tiering), openArchived(t, disk, "/s", tiering)
@@ -299,6 +303,120 @@ func TestReplicasAcceptEachOthersStampsAndLeaveFew(t *testing.T) {
 		openArchived(t, disk, "/m", tiering).requireValues("T", want)
 		names, err := disk.List(master.bucket.Root)
 		require.NoError(t, err)
-		require.LessOrEqual(t, len(names), 4, "a topic, the marker, and a stamp for each replica: %v", names)
+		require.Len(t, names, 3, "a topic, the marker and a stamp")
 	})
+}
+
+// failingDisk refuses to open or create the files whose names contain a text, while that is set.
+type failingDisk struct {
+	vfs.FS
+	text atomic.Pointer[string]
+}
+
+func (d *failingDisk) fails(name string) bool {
+	text := d.text.Load()
+	return text != nil && strings.Contains(name, *text)
+}
+
+func (d *failingDisk) Open(name string) (vfs.File, error) {
+	if d.fails(name) {
+		return nil, syscall.EMFILE
+	}
+	return d.FS.Open(name)
+}
+
+func (d *failingDisk) Create(name string) (vfs.File, error) {
+	if d.fails(name) {
+		return nil, syscall.ENOSPC
+	}
+	return d.FS.Create(name)
+}
+
+// withOlderCopy returns a store whose archive has 30 messages of T and a copy in /old, and whose log has 30 more.
+func withOlderCopy(t *testing.T, disk vfs.FS, compact bool) archived {
+	s := openArchived(t, disk, "/s", compact)
+	s.fill("T", "a", 30)
+	require.True(t, s.expire())
+	s.copyTo("/old")
+	s.fill("T", "b", 30)
+	return s
+}
+
+func TestStampThatFailsKeepsNoLogFileAndIsWrittenLater(t *testing.T) {
+	for name, text := range map[string]string{"in the archive": "/stamp.", "in the store": "ed.stamp"} {
+		t.Run(name, func(t *testing.T) {
+			inBothArchives(t, func(t *testing.T, mem *vfs.MemFS, compact bool) {
+				disk := &failingDisk{FS: mem}
+				s := withOlderCopy(t, disk, compact)
+				disk.text.Store(&text)
+				require.True(t, s.expire())
+				disk.text.Store(nil)
+				s.wait(time.Minute)
+				require.NoError(t, s.Close())
+				s.swap("/old")
+				require.Error(t, openArchived(t, disk, "/s", compact).get("T", 40).Err, "a consumer would skip")
+			})
+		})
+	}
+}
+
+func TestOlderCopyIsRefusedWhileTheSavedStampCannotBeRead(t *testing.T) {
+	inBothArchives(t, func(t *testing.T, mem *vfs.MemFS, compact bool) {
+		disk := &failingDisk{FS: mem}
+		s := withOlderCopy(t, disk, compact)
+		require.True(t, s.expire())
+		require.NoError(t, s.Close())
+		s.swap("/old")
+		disk.text.Store(new("ed.stamp"))
+		s = openArchived(t, disk, "/s", compact)
+		require.Error(t, s.get("T", 40).Err, "a consumer would skip")
+		disk.text.Store(nil)
+		s.swap("/old")
+		s.wait(time.Minute)
+		values, _ := s.read("T")
+		require.Len(t, values, 60)
+	})
+}
+
+func TestArchiveThatIsRolledBackInPlaceCountsAsDown(t *testing.T) {
+	inBothArchives(t, func(t *testing.T, disk *vfs.MemFS, compact bool) {
+		s := withOlderCopy(t, disk, compact)
+		require.True(t, s.expire())
+		for _, move := range [][2]string{{s.bucket.Root, "/new"}, {"/old", s.bucket.Root}} {
+			names, err := disk.List(move[0])
+			require.NoError(t, errors.Join(err, vfs.MkdirAllSync(disk, move[1])))
+			for _, name := range names {
+				require.NoError(t, disk.Rename(move[0]+"/"+name, move[1]+"/"+name))
+			}
+		}
+		s.fill("U", "c", 30)
+		require.False(t, s.expire())
+		require.NoError(t, s.Close())
+		require.Error(t, openArchived(t, disk, "/s", compact).get("T", 40).Err, "a consumer would skip")
+	})
+}
+
+func TestReplicaThatHasDeletedNoLogFileRefusesAnOlderCopyOfTheTier(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := vfs.NewMem()
+		require.NoError(t, openArchived(t, disk, "/away", tiering).Close())
+		master := withOlderCopy(t, disk, tiering)
+		require.True(t, master.expire())
+		slave := openArchived(t, disk, "/away", tiering)
+		slave.copyLog(master)
+		require.NoError(t, errors.Join(master.Close(), slave.Close()))
+		slave.swap("/old")
+		require.Contains(t, openArchived(t, disk, "/away", tiering).RuntimeInfo()["tieredState"], "is an older copy")
+	})
+}
+
+// Otherwise a busy master would keep a slave from ever listing a large tier.
+func TestListingOutlastsTheReplacementOfAStamp(t *testing.T) {
+	dir := objstore.Dir{FS: vfs.NewMem(), Root: "/archive"}
+	require.NoError(t, errors.Join(dir.Put(t.Context(), "T/0/segment", nil), dir.Put(t.Context(), "stamp.1.A", nil)))
+	require.NoError(t, dir.List(t.Context(), func(name string, _ int64) {
+		if name == "T/0/segment" {
+			require.NoError(t, dir.Delete(t.Context(), "stamp.1.A"))
+		}
+	}))
 }

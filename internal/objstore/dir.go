@@ -52,6 +52,12 @@ func (d Dir) Exists(name string) error {
 // Stat describes the directory.
 func (d Dir) Stat() (fs.FileInfo, error) { return d.FS.Stat(d.Root) }
 
+// Names returns what the directory itself holds, without descending.
+func (d Dir) Names() ([]string, error) {
+	names, err := d.FS.List(d.Root)
+	return names, ignoreMissing(err)
+}
+
 // Removed reports whether the directory's name is gone. A mount point stays, and so does a link to an absent volume.
 func (d Dir) Removed() (bool, error) {
 	names, err := d.FS.List(path.Dir(d.Root))
@@ -116,12 +122,13 @@ func (d Dir) walk(ctx context.Context, dir string, visit func(name string, size 
 	if err = errors.Join(err, ctx.Err()); err != nil {
 		return err
 	}
+	var below []string // they come last, so that a file has little time to vanish
 	for _, name := range names {
 		name = path.Join(dir, name)
 		info, err := d.FS.Stat(path.Join(d.Root, name))
 		switch {
 		case err == nil && info.IsDir():
-			err = d.walk(ctx, name, visit)
+			below = append(below, name)
 		case strings.HasSuffix(name, vfs.TempSuffix):
 			if err == nil && d.Clock.Millis()-info.ModTime().UnixMilli() > abandonedAfter.Milliseconds() {
 				err = d.Delete(ctx, name)
@@ -131,6 +138,11 @@ func (d Dir) walk(ctx context.Context, dir string, visit func(name string, size 
 			visit(name, info.Size())
 		}
 		if err != nil { // also if a file has vanished: its replacement may be missing from names
+			return err
+		}
+	}
+	for _, name := range below {
+		if err := d.walk(ctx, name, visit); err != nil {
 			return err
 		}
 	}

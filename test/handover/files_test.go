@@ -211,7 +211,7 @@ var notForeign = regexp.MustCompile(`^(commitlog|consumequeue|consumequeue_ext|i
 	`^(queueCheckpoint|batchconsumequeue|timerwheel|timerlog)(/|$)|` +
 	`^controller(/|$)|^dledgerImport\.json$|` +
 	`^javaLog\.json(\.bak|\.crc)?(\.tmp)?$|^(logStart|logGap|archiveInventory|tiered\.inventory|compacted\.lost)(\.tmp)?$|^compacted\.dropped-|` +
-	`^(consumequeue_kv|compacted)(/|$)|^tiered\.used$|^queueDeletions(\.bak)?(\.tmp)?$|` +
+	`^(consumequeue_kv|compacted)(/|$)|^(tiered|compacted)\.(used|stamp)(\.tmp)?$|^queueDeletions(\.bak)?(\.tmp)?$|` +
 	`^(logCheckpoint|queueCheckpoint\.bak|queueCheckpoint)(\.tmp)?$|` +
 	`^config/((timercheck|storeDefaults)\.copy|delayOffset\.json\.copy|(lmqC|c)onsumerOffset\.json\.crc)(\.tmp)?$|` +
 	`^config/(topics|subscriptionGroup)\.json\.crc(\.tmp)?$|` +

@@ -124,7 +124,7 @@ type Archive struct {
 	directory         atomic.Pointer[fs.FileInfo] // the one that was claimed; nil unless the bucket is a directory
 	claimed           atomic.Bool                 // the archive must have its marker
 	claiming          sync.Mutex                  // held while that is written, and for stamps
-	stamps            []int64                     // those that the directory is known to have
+	stamps            stampState
 	// inherited is the end of the log at the start. Only records before it can have lost their queues to Java's broker.
 	inherited atomic.Int64
 	javaEnd   atomic.Int64 // javaLog.End, or 0
@@ -288,7 +288,7 @@ func (a *Archive) round() error {
 	if due {
 		a.tidied = now
 	}
-	err := a.number()
+	err := errors.Join(a.retryStamp(), a.number())
 	if due {
 		err = errors.Join(err, a.sweep())
 	}

@@ -159,11 +159,11 @@ func (a *Archive) secure(end logPosition) error {
 		current = true
 		err = a.secureAll(end.offset, current)
 	}
-	if err != nil {
-		return err
+	if err == nil {
+		err = a.stampSecured(end.offset)
 	}
-	if a.stampSecured(end.offset); a.compacts() {
-		return nil
+	if err != nil || a.compacts() {
+		return err
 	}
 	if a.updateTierInventory(true); current {
 		a.local.Queues.ForgetDeletions(min(a.local.CommitLog.MinOffset(), codec.PhyOffset(a.oldestKnown()-1)))

@@ -17,7 +17,8 @@ import (
 // UsedName is an object that tells a tier from an unmounted volume, and a file in the store that demands it.
 const UsedName = "tiered.used"
 
-// localMarker is that object in the local archive, from when its directory exists. The dot lets it outlast `rm -r compacted/*`.
+// localMarker is that object in the local archive, from when its directory exists. The dot lets it outlast `rm -r compacted/*`,
+// which a member of a quorum then mends without an operator.
 const localMarker = ".used"
 
 var errUnmounted = errors.New("the archive's directory has no marker or is another one, so its volume may not be mounted")
@@ -27,23 +28,26 @@ type mountable interface {
 	Exists(name string) error
 	Stat() (fs.FileInfo, error)
 	Removed() (bool, error)
+	Names() ([]string, error)
 }
 
 // listing is what a bucket holds.
 type listing struct {
+	directory *fs.FileInfo // see statDirectory
+	lastStamp int64
 	segments  []*segment
 	markers   map[string]bool
-	stamps    []int64
-	directory *fs.FileInfo // from before the listing; see statDirectory
 }
 
-func (a *Archive) listBucket() (listing, error) {
-	found := listing{markers: map[string]bool{}, directory: a.statDirectory()}
-	err := a.o.Bucket.List(a.ctx, func(name string, size int64) {
+// listBucket looks at the segments last, so that they are no older than what vouches for them.
+func (a *Archive) listBucket() (found listing, err error) {
+	found.directory, found.markers = a.statDirectory(), map[string]bool{}
+	if _, found.lastStamp, err = a.readStamps(); err != nil {
+		return found, err
+	}
+	err = a.o.Bucket.List(a.ctx, func(name string, size int64) {
 		if s := parseName(name); s != nil {
 			s.stored, found.segments = size, append(found.segments, s)
-		} else if stamp, ok := parseStamp(name); ok {
-			found.stamps = append(found.stamps, stamp)
 		} else if name == a.marker() || strings.HasSuffix(name, importedSuffix) {
 			found.markers[name] = true
 		}
@@ -68,7 +72,7 @@ func (a *Archive) claim(found listing) error {
 	defer a.claiming.Unlock()
 	_, err := a.local.FS.Stat(a.usedFile())
 	used, marked := err == nil, found.markers[a.marker()]
-	if err = base.IgnoreNotExist(err); err != nil {
+	if err = errors.Join(base.IgnoreNotExist(err), a.loadStamp()); err != nil {
 		return err
 	}
 	if dir, ok := a.o.Bucket.(mountable); ok && a.compacts() {
@@ -78,29 +82,27 @@ func (a *Archive) claim(found listing) error {
 			return a.beginAgain(used)
 		}
 	}
-	a.stamps = found.stamps
-	saved, problem := a.savedStamp(), ""
 	switch {
 	case used && !marked && len(found.segments) == 0:
-		problem = "is empty, but was in use"
-	case used && a.lastStamp() < saved && a.checksStamps():
-		problem = "is an older copy of the one in use, or another one"
-	}
-	if problem != "" {
-		a.claimed.Store(true)
-		return fmt.Errorf("store: %s storage %s: mount it or correct the settings; to give up the messages that it lacks, "+
-			"remove %s", a.Kind(), problem, a.usedFile())
+		return a.refuse("is empty, but was in use")
+	case used && a.isOlderCopy(found.lastStamp):
+		return a.refuse("is an older copy of the one in use, or another one")
 	}
 	a.directory.Store(found.directory)
-	if a.claimed.Store(used && marked); !used || !marked {
-		err = a.mark()
-	} else if saved == 0 || a.lastStamp() < saved {
-		a.warnUnstamped(a.stamp(0))
+	a.claimed.Store(used && marked)
+	if used && marked {
+		return a.renewStamp()
 	}
-	if a.compacts() {
-		return nil // a full disk needs the listing to free a log file, and the next put tries again
+	if err := a.mark(); !a.compacts() {
+		return err
 	}
-	return err
+	return nil // a full disk needs the listing to free a log file, and the next put tries again
+}
+
+func (a *Archive) refuse(problem string) error {
+	a.claimed.Store(true)
+	return fmt.Errorf("store: %s storage %s: mount it or correct the settings; to give up the messages that it lacks, remove %s",
+		a.Kind(), problem, a.usedFile())
 }
 
 // beginAgain is for a local archive whose directory was removed. It is lost, and not down.
@@ -120,7 +122,7 @@ func (a *Archive) mark() error {
 	err := a.o.Bucket.Put(a.ctx, a.marker(), nil)
 	if err == nil {
 		a.directory.CompareAndSwap(nil, a.statDirectory()) // the put has made it
-		err = a.stamp(0)
+		err = a.stamp(true)
 	}
 	if err == nil {
 		if _, err = a.local.FS.Stat(a.usedFile()); errors.Is(err, fs.ErrNotExist) { // a tier's has its numbering
@@ -135,7 +137,7 @@ func (a *Archive) mark() error {
 func (a *Archive) markLocal() error {
 	a.claiming.Lock()
 	defer a.claiming.Unlock()
-	if !a.compacts() || a.claimed.Load() {
+	if a.claimed.Load() {
 		return nil
 	}
 	return a.mark()
@@ -180,7 +182,7 @@ func (a *Archive) checkMounted() error {
 // putMounted is Bucket.Put, but leaves no object in a mount point, which would then pass for the archive.
 func (a *Archive) putMounted(name string, object []byte) error {
 	err := a.checkMounted()
-	if err == nil {
+	if err == nil && a.compacts() {
 		err = a.markLocal()
 	}
 	if err != nil {
