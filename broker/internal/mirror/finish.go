@@ -35,7 +35,7 @@ func (r *runner) judgeSource(s *survey, level bool) error {
 		quiet = quiet && (!l.ordinary || now.Sub(status.sentAt) >= routeTime) // else a producer may still have the source's route
 	}
 	idle := promoted && empty && quiet && now.Sub(r.promotedAt) >= routeTime
-	finished, unproven := idle && seesAll, r.removed.unproven()
+	finished, unproven := idle && seesAll && !r.mayHideRetries(), r.removed.unproven()
 	proven := finished && unproven == 0
 	r.mu.Lock()
 	r.report.Waiting, r.report.SourceIdle, r.report.Unproven = int64(len(w.at)), proven, idle && !proven

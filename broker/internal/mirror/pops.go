@@ -100,6 +100,10 @@ func (s *source) popWarning(ids wording.Table, reason error) string {
 		"(--pop-hold)", reason, tasks.Millis(s.spec.PopHoldMillis))
 }
 
+// mayHideRetries reports whether a failed message may wait at the source unseen. It stays popped for its whole retry delay,
+// which can outlast the hold time. A hold time of 0 says that no consumer pops.
+func (r *runner) mayHideRetries() bool { return r.pops.hidden != nil && r.Spec.PopHoldMillis > 0 }
+
 // holdBack sets the survey's safe offsets. It leaves them nil while they cannot be told.
 func (r *runner) holdBack(s *survey) (err error) {
 	p := &r.pops

@@ -41,6 +41,9 @@ func (r *runner) describe(s *survey) {
 	} else if s.safe == nil && !r.Paused {
 		warnings = append(warnings, "consumer offsets wait until the source's popped messages are read")
 	}
+	if r.mayHideRetries() && r.record().leaving() {
+		warnf("retries of POP and gRPC consumers may wait unseen at the source; keep it until their longest retry delay is over")
+	}
 	for _, name := range slices.Sorted(maps.Keys(r.refused)) {
 		warnings = append(warnings, warning(ids, name, r.refused[name]))
 	}

@@ -285,3 +285,33 @@ func TestMirrorWithAConsumersRightsSaysWhyItIsUnproven(t *testing.T) {
 		requireUnproven(target, "removed queues with --groups", 1)
 	})
 }
+
+// A failed message stays popped for its whole retry delay, which may be longer than --pop-hold.
+func TestMoveIsUnprovenWhileTheSourceMayHideARetry(t *testing.T) {
+	for _, hold := range []time.Duration{0, 30 * time.Second} {
+		t.Run(hold.String(), func(t *testing.T) {
+			TwoSites(t, "", func(t *testing.T, source, target *Site) {
+				source.Reconfigure("popConsumerKVServiceEnable=true\n")
+				disguiseSource(target)
+				source.SendN("T", 0, 1)
+				if hold > 0 {
+					require.Len(t, source.PopN("T", 1, time.Hour), 1)
+				}
+				c := source.Creation()
+				c.Spec.PopHoldMillis = hold.Milliseconds()
+				target.Mirror(c)
+				Elapse(hold)
+				target.Mirror(promotion)
+				Elapse(2 * time.Minute)
+				if hold == 0 {
+					require.True(t, target.MirrorStatus().SourceIdle)
+					return
+				}
+				require.Empty(t, target.PopN("T", 1, time.Hour))
+				requireUnproven(target, "longest retry delay", 0)
+				Elapse(time.Hour)
+				require.Len(t, target.PopN("T", 1, time.Hour), 1)
+			})
+		})
+	}
+}

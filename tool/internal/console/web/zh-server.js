@@ -444,6 +444,7 @@ export default {
   "set maxMessageSize={} as at the source, or a larger message stops its queue": '请像源集群一样设置 maxMessageSize={}，否则更大的消息会使其队列停止复制',
   "set messageDelayLevel={} as at the source, or delays change with the move": '请像源集群一样设置 messageDelayLevel={}，否则迁移后延时会改变',
   "set timerWheelEnable=true, or promote --force delivers no timer message": '请设置 timerWheelEnable=true，否则强制切换写入后不会投递定时消息',
+  "retries of POP and gRPC consumers may wait unseen at the source; keep it until their longest retry delay is over": 'POP 和 gRPC 消费者的重试消息可能仍在源集群等待且无法看到；请保留源集群，直到最长的重试延迟结束',
   "the source does not show which popped messages are open ({}), so consumer offsets follow {} late (--pop-hold)": '源集群不显示哪些 POP 消息尚未确认（{}），因此消费位点延迟 {} 同步（--pop-hold）',
   "there are more than {}": '数量超过 {}',
   "recall failed, the message may wait at the source of mirror {}: {}": '撤回失败，消息可能仍在镜像 {} 的源集群等待：{}',
