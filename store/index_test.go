@@ -81,6 +81,36 @@ func TestIndexIsJavas(t *testing.T) {
 	f()
 }
 
+// A Java slave indexes only what is confirmed, so its log can be longer than its index after a clean stop too.
+func TestIndexGoesOnBehindJavasLastKey(t *testing.T) {
+	fs := vfs.NewMem()
+	o, keys := testOptions(fs, "/store"), []string{"a", "b", "c", "d"}
+	put := func(keys []string) {
+		s := openStore(t, o)
+		for _, key := range keys {
+			m := testMessage("Topic", 0, key)
+			m.Properties = codec.AppendProperty(nil, codec.PropKeys, key)
+			mustPut(t, s, m)
+		}
+		awaitIndex(t, s)
+		closeStore(t, s)
+	}
+	put(keys[:2])
+	require.NoError(t, fs.Rename("/store/index", "/confirmed"))
+	put(keys[2:])
+	for _, name := range []string{"index", "queueCheckpoint", "queueCheckpoint.bak", "logCheckpoint"} {
+		require.NoError(t, fs.RemoveAll(path.Join("/store", name)))
+	}
+	require.NoError(t, fs.Rename("/confirmed", "/store/index"))
+
+	s := openStore(t, o)
+	awaitIndex(t, s)
+	for _, key := range keys {
+		recs, _, _ := s.QueryByKey("Topic", key, 10, 0, 1<<60)
+		require.Len(t, recs, 1, key)
+	}
+}
+
 // TestIndexSurvivesFullDisk: keys wait for room on the disk, messages do not.
 func TestIndexSurvivesFullDisk(t *testing.T) {
 	fs := vfs.NewMem()

@@ -200,7 +200,8 @@ func (x *Service) startPosition(end codec.PhyOffset) codec.PhyOffset {
 			from = max(from, marks.IndexedTo) // nothing had a key
 		}
 	case x.clean && !own && x.complete:
-		from = end // Java indexes everything before it stops
+		// Java indexes whole records, but on a slave only those that are confirmed.
+		from = max(from, x.behind(codec.PhyOffset(x.files[len(x.files)-1].header.endPhyOffset), end))
 	default:
 		// The last record may have more keys than those that found room; it is indexed once more.
 		last := x.files[len(x.files)-1]
@@ -210,6 +211,21 @@ func (x *Service) startPosition(end codec.PhyOffset) codec.PhyOffset {
 		}
 	}
 	return min(from, end)
+}
+
+// behind is the end of the record at p. It is p if that has expired, and end if there is no record to be read.
+func (x *Service) behind(p, end codec.PhyOffset) (next codec.PhyOffset) {
+	if p < x.cl.MinOffset() {
+		return p
+	}
+	w := x.cl.WalkFrom(p)
+	defer w.Release()
+	defer vfs.CatchFault(vfs.ArmFault(), nil)
+	next = end
+	if ok, _ := w.Next(end, new(record.Dispatch)); ok { // damage is left to reads and the scrubber
+		next = w.At
+	}
+	return next
 }
 
 // active reports whether records are being indexed.
