@@ -101,7 +101,7 @@ func (a *Archive) claim(found listing) error {
 
 func (a *Archive) refuse(problem string) error {
 	a.claimed.Store(true)
-	return fmt.Errorf("store: %s storage %s: mount it or correct the settings; to give up the messages that it lacks, remove %s",
+	return fmt.Errorf("store: %s storage %s: mount it or correct the settings; to give up what it lacks, remove %s",
 		a.Kind(), problem, a.usedFile())
 }
 
