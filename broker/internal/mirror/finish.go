@@ -50,12 +50,13 @@ func (r *runner) judgeSource(s *survey, level bool) error {
 	if r.sawClosed = closed; !retired {
 		unproven = 0
 	}
-	if retired == rec.Retired && finished == rec.Finished && unproven == rec.Unproven {
+	hides := retired && r.mayHideRetries()
+	if retired == rec.Retired && finished == rec.Finished && unproven == rec.Unproven && hides == rec.HidesRetries {
 		return nil
 	}
 	return inOrder(r.saveProgress, func() error {
 		return r.svc.table.redefine(r.name, func(d *definition) {
-			d.Retired, d.Finished, d.Unproven = retired, finished, unproven
+			d.Retired, d.Finished, d.Unproven, d.HidesRetries = retired, finished, unproven, hides
 		})
 	})
 }
@@ -85,12 +86,17 @@ func (r *runner) withoutSource() error {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	promoted, proven := r.record().promoted(), rec.Unproven == 0
+	promoted, proven := r.record().promoted(), rec.Unproven == 0 && !rec.HidesRetries
 	r.report.OffsetsFollow, r.timers = true, map[waiting.TimerKey]bool{}
 	r.report.SourceIdle, r.report.Unproven = promoted && proven, promoted && !proven
-	if r.report.Unsearchable = rec.Unproven; !proven && !slices.Contains(r.report.Warnings, offTooEarly) {
-		r.report.Warnings = append([]string{offTooEarly}, r.report.Warnings...)
+	r.report.Unsearchable = rec.Unproven
+	warn := func(applies bool, warning string) {
+		if applies && !slices.Contains(r.report.Warnings, warning) {
+			r.report.Warnings = append([]string{warning}, r.report.Warnings...)
+		}
 	}
+	warn(rec.HidesRetries, unseenRetries)
+	warn(rec.Unproven > 0, offTooEarly)
 	return err
 }
 

@@ -100,6 +100,9 @@ func (s *source) popWarning(ids wording.Table, reason error) string {
 		"(--pop-hold)", reason, tasks.Millis(s.spec.PopHoldMillis))
 }
 
+const unseenRetries = "retries of POP and gRPC consumers may wait unseen at the source; " +
+	"keep it until their longest retry delay is over"
+
 // mayHideRetries reports whether a failed message may wait at the source unseen. It stays popped for its whole retry delay,
 // which can outlast the hold time. A hold time of 0 says that no consumer pops.
 func (r *runner) mayHideRetries() bool { return r.pops.hidden != nil && r.Spec.PopHoldMillis > 0 }

@@ -42,7 +42,7 @@ func (r *runner) describe(s *survey) {
 		warnings = append(warnings, "consumer offsets wait until the source's popped messages are read")
 	}
 	if r.mayHideRetries() && r.record().leaving() {
-		warnf("retries of POP and gRPC consumers may wait unseen at the source; keep it until their longest retry delay is over")
+		warnings = append(warnings, unseenRetries)
 	}
 	for _, name := range slices.Sorted(maps.Keys(r.refused)) {
 		warnings = append(warnings, warning(ids, name, r.refused[name]))

@@ -35,6 +35,8 @@ type definition struct {
 	Retired bool `json:"retired,omitempty"`
 	// Unproven counts the topics of a retired source whose final sweep has not ended.
 	Unproven int `json:"unproven,omitempty"`
+	// HidesRetries is mayHideRetries of a retired source.
+	HidesRetries bool `json:"hidesRetries,omitempty"`
 	// Finished says that nothing waited at the source at the last look.
 	Finished      bool  `json:"finished,omitempty"`
 	AckWaitMillis int64 `json:"ackWaitMillis,omitempty"` // of the switch

@@ -315,3 +315,22 @@ func TestMoveIsUnprovenWhileTheSourceMayHideARetry(t *testing.T) {
 		})
 	}
 }
+
+func TestRetiredSourceThatMayHideARetryStaysUnprovenWhenItIsOff(t *testing.T) {
+	TwoSites(t, "", func(t *testing.T, source, target *Site) {
+		source.Reconfigure("popConsumerKVServiceEnable=true\n")
+		disguiseSource(target)
+		Permitted(t, source.UpdateConfig("brokerPermission=4\n"))
+		c := source.Creation()
+		c.Spec.PopHoldMillis = 30_000
+		target.Mirror(c)
+		Elapse(2 * time.Minute)
+		require.True(t, target.MirrorStatus().Retired)
+		source.Stop()
+		target.Instance = target.Restart()
+		Elapse(SettleTime)
+		target.Mirror(insight.MirrorChange{Action: insight.PromoteMirror})
+		target.MustSend("T", 0, "", "new")
+		requireUnproven(target, "longest retry delay", 0)
+	})
+}
