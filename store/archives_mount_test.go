@@ -165,7 +165,12 @@ func (s archived) swap(other string) {
 	require.NoError(s.t, s.bucket.FS.Rename("/swapped", other))
 }
 
-func kindOf(compact bool) string { return map[bool]string{compacting: "compacted", tiering: "tiered"}[compact] }
+func kindOf(compact bool) string {
+	if compact {
+		return "compacted"
+	}
+	return "tiered"
+}
 
 // The archive has moved to a volume, and its files have stayed in the mount point.
 func TestOlderCopyOfAnArchiveCountsAsDown(t *testing.T) {
@@ -419,4 +424,40 @@ func TestListingOutlastsTheReplacementOfAStamp(t *testing.T) {
 			require.NoError(t, dir.Delete(t.Context(), "stamp.1.A"))
 		}
 	}))
+}
+
+func TestStampThatWasOwedDoesNotVouchForAnOlderCopy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := &failingDisk{FS: vfs.NewMem()}
+		master := withOlderCopy(t, disk.FS, tiering)
+		slave := openArchived(t, disk, "/slave", tiering)
+		slave.copyTo("/equal")
+		disk.text.Store(new("/stamp."))
+		master.fill("Other", "o", 100)
+		slave.copyLog(master)
+		slave.expire()
+		master.DeleteExpiredFiles()
+		master.wait(time.Minute)
+		require.Equal(t, master.MinPhyOffset(), slave.MinPhyOffset())
+		require.NoError(t, master.Close())
+
+		master.swap("/equal")
+		disk.text.Store(nil)
+		slave.wait(5 * time.Minute)
+		require.Contains(t, openArchived(t, disk.FS, "/s", tiering).RuntimeInfo()["tieredState"], "is an older copy")
+	})
+}
+
+func TestOlderCopyIsAcceptedOnRequestWhileItsStampCannotBeSaved(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := &failingDisk{FS: vfs.NewMem()}
+		s := withOlderCopy(t, disk, tiering)
+		require.True(t, s.expire())
+		s.swap("/old")
+		require.False(t, s.expire())
+		disk.text.Store(new("ed.stamp"))
+		require.NoError(t, disk.Remove("/s/tiered.used"))
+		s.wait(time.Minute)
+		require.True(t, s.expire())
+	})
 }

@@ -19,6 +19,10 @@ import (
 // abandonedAfter is the age at which a temporary file cannot belong to a running Put of any broker.
 const abandonedAfter = time.Hour
 
+// StampPrefix begins the names of objects that brokers replace all the time, so a listing of a Dir may miss them. It has no
+// leading dot, so that `mv *` takes them along.
+const StampPrefix = "stamp."
+
 // Dir is a Bucket in a directory, which the first Put makes.
 type Dir struct {
 	FS    vfs.FS
@@ -122,13 +126,12 @@ func (d Dir) walk(ctx context.Context, dir string, visit func(name string, size 
 	if err = errors.Join(err, ctx.Err()); err != nil {
 		return err
 	}
-	var below []string // they come last, so that a file has little time to vanish
 	for _, name := range names {
 		name = path.Join(dir, name)
 		info, err := d.FS.Stat(path.Join(d.Root, name))
 		switch {
 		case err == nil && info.IsDir():
-			below = append(below, name)
+			err = d.walk(ctx, name, visit)
 		case strings.HasSuffix(name, vfs.TempSuffix):
 			if err == nil && d.Clock.Millis()-info.ModTime().UnixMilli() > abandonedAfter.Milliseconds() {
 				err = d.Delete(ctx, name)
@@ -136,13 +139,10 @@ func (d Dir) walk(ctx context.Context, dir string, visit func(name string, size 
 			err = ignoreMissing(err)
 		case err == nil:
 			visit(name, info.Size())
+		case strings.HasPrefix(name, StampPrefix):
+			err = ignoreMissing(err)
 		}
 		if err != nil { // also if a file has vanished: its replacement may be missing from names
-			return err
-		}
-	}
-	for _, name := range below {
-		if err := d.walk(ctx, name, visit); err != nil {
 			return err
 		}
 	}

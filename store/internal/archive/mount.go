@@ -89,6 +89,7 @@ func (a *Archive) claim(found listing) error {
 		return a.refuse("is an older copy of the one in use, or another one")
 	}
 	a.directory.Store(found.directory)
+	a.stamps.secured = 0 // that may have been in another directory
 	a.claimed.Store(used && marked)
 	if used && marked {
 		return a.renewStamp()

@@ -4,10 +4,14 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"maps"
 	"path"
+	"slices"
 	"strconv"
 	"strings"
+	"time"
 
+	"skylark/internal/objstore"
 	"skylark/internal/persist"
 )
 
@@ -16,17 +20,16 @@ import (
 // it wrote. The number is at least the end of the secured log, so a replica's stamp also vouches for the others.
 // An object store has no stamps, because its lifecycle rules could delete them.
 
-// stampPrefix has no leading dot, so that `mv *` takes the stamp along.
-const stampPrefix = "stamp."
+const stampRetryInterval = 30 * time.Second
 
 var errOlderCopy = errors.New("the archive's directory is an older copy")
 
 // stampState is guarded by claiming.
 type stampState struct {
-	saved   int64 // the last number that this store wrote, or 0
-	loaded  bool
-	secured int64 // the end of the log that was secured last
-	owed    bool  // the last attempt has failed
+	saved    int64 // the highest number that this store has seen in its archive, or 0
+	loaded   bool
+	secured  int64     // the end of the log that was secured since the last listing
+	failedAt time.Time // zero unless the last attempt has failed
 }
 
 func (a *Archive) stampFile() persist.File[int64] {
@@ -50,17 +53,18 @@ func (a *Archive) loadStamp() error {
 	return nil
 }
 
-// readStamps returns the directory's stamps and their highest number.
-func (a *Archive) readStamps() (stamps []string, last int64, err error) {
+// readStamps returns the numbers of the directory's stamps by name, and the highest.
+func (a *Archive) readStamps() (stamps map[string]int64, last int64, err error) {
 	dir, ok := a.o.Bucket.(mountable)
 	if !ok {
 		return nil, 0, nil
 	}
+	stamps = map[string]int64{}
 	names, err := dir.Names()
 	for _, name := range names {
-		if parts := strings.Split(name, "."); len(parts) == 3 && strings.HasPrefix(name, stampPrefix) {
+		if parts := strings.Split(name, "."); len(parts) == 3 && strings.HasPrefix(name, objstore.StampPrefix) {
 			if number, err := strconv.ParseUint(parts[1], 10, 62); err == nil {
-				stamps, last = append(stamps, name), max(last, int64(number))
+				stamps[name], last = int64(number), max(last, int64(number))
 			}
 		}
 	}
@@ -88,32 +92,44 @@ func (a *Archive) stamp(accept bool) error {
 		a.outdated.Store(true) // the listing names the remedy
 		return errOlderCopy
 	}
-	next := max(a.stamps.secured, last+1, a.stamps.saved+1)
+	a.stamps.saved = max(a.stamps.saved, last)
+	next := max(a.stamps.secured, a.stamps.saved+1)
 	// Another replica may choose the same number, and its stamp must stay if this one is taken back.
-	if err := a.putChecked(fmt.Sprint(stampPrefix, next, ".", rand.Text()[:8]), nil); err != nil {
-		return err
+	err = a.putChecked(fmt.Sprint(objstore.StampPrefix, next, ".", rand.Text()[:8]), nil)
+	for _, name := range slices.Sorted(maps.Keys(earlier)) {
+		if err == nil || earlier[name] < last { // a failed put may leave its stamp too
+			_ = a.o.Bucket.Delete(a.ctx, name) // or else with the next stamp
+		}
 	}
-	a.stamps.saved = next
-	for _, name := range earlier {
-		_ = a.o.Bucket.Delete(a.ctx, name) // or else with the next stamp
+	if err == nil {
+		a.stamps.saved = next
+		a.noteStamp(writeSealed(a.stampFile(), next))
 	}
-	return writeSealed(a.stampFile(), next)
+	return err
 }
 
-// renewStamp fails only for an older copy. Otherwise the next round tries again, because a full disk needs its log files to
-// go. The caller holds claiming.
+// noteStamp has a failed attempt repeated. Nothing waits for that, because a full disk needs its log files to go.
+func (a *Archive) noteStamp(err error) {
+	if err == nil {
+		a.stamps.failedAt = time.Time{}
+		return
+	}
+	if a.stamps.failedAt.IsZero() {
+		a.warnUnstamped(err)
+	}
+	a.stamps.failedAt = a.local.Clock.Now()
+}
+
+// renewStamp fails only for an older copy. The caller holds claiming.
 func (a *Archive) renewStamp() error {
 	if !a.claimed.Load() {
 		return nil
 	}
-	err := a.stamp(false)
-	if errors.Is(err, errOlderCopy) {
+	if err := a.stamp(false); errors.Is(err, errOlderCopy) {
 		return bucketError{err}
+	} else if err != nil {
+		a.noteStamp(err)
 	}
-	if err != nil && !a.stamps.owed {
-		a.warnUnstamped(err)
-	}
-	a.stamps.owed = err != nil
 	return nil
 }
 
@@ -129,7 +145,7 @@ func (a *Archive) stampSecured(end int64) error {
 func (a *Archive) retryStamp() error {
 	a.claiming.Lock()
 	defer a.claiming.Unlock()
-	if !a.stamps.owed {
+	if at := a.stamps.failedAt; at.IsZero() || a.local.Clock.Now().Sub(at) < stampRetryInterval {
 		return nil
 	}
 	return a.renewStamp()

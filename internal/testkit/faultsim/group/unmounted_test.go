@@ -18,7 +18,7 @@ func (r *rig) unmountTier(bare bool) (mount func()) {
 	sure(0, r.tier.Rename("/tier", "/unmounted"))
 	ctx, volume := context.Background(), objstore.Dir{FS: r.tier, Clock: clock.System, Root: "/unmounted"}
 	sure(0, volume.List(ctx, func(name string, _ int64) {
-		if !bare && !strings.HasPrefix(name, "stamp.") {
+		if !bare && !strings.HasPrefix(name, objstore.StampPrefix) {
 			sure(0, objstore.Dir{FS: r.tier, Root: "/tier"}.Put(ctx, name, sure(vfs.ReadFile(r.tier, "/unmounted/"+name))))
 		}
 	}))
