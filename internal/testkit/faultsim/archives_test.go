@@ -2,7 +2,9 @@ package faultsim
 
 import (
 	"strconv"
+	"strings"
 	"syscall"
+	"time"
 
 	"skylark/config"
 )
@@ -60,6 +62,9 @@ func (w *world) expireIntoFault() {
 			return nil
 		}
 		w.note("sync of %s fails", name)
+		if strings.Contains(name, "/compacted.") { // a file of the store itself, as in failSync
+			w.unsafeSince.CompareAndSwap(0, time.Now().UnixMilli())
+		}
 		return syscall.EIO
 	})
 	w.wait(flushTime)
