@@ -3,7 +3,6 @@ package cluster
 import (
 	"cmp"
 	"errors"
-	"time"
 )
 
 var errNotShared = errors.New("the replica group cannot confirm a reader now")
@@ -27,12 +26,7 @@ func (node *Node) OfferReaders() error {
 	if !node.Linked() || !node.link.is(loggingMaster) || !node.SharesReaders() {
 		return errNotShared
 	}
-	ctx := node.o.Registrar.Context()
-	h, err := node.askToFollow(ctx, false, node.o.Tables.Roster.Offer())
-	if err == nil {
-		err = node.awaitDispatched(ctx, h.LogEnd, time.Second)
-		node.o.State.CatchUp()
-	}
+	err := node.applyMastersLog(node.o.Registrar.Context(), node.o.Tables.Roster.Offer())
 	if !node.o.Self.IsSlave() { // its own state records are not confirmed by that
 		return errNotShared
 	}

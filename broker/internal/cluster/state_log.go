@@ -28,6 +28,8 @@ var ErrNotMaster = refusal.New(codec.RespSystemError, "this broker is not the ma
 const (
 	// passTimeout bounds a request that a slave passes on to its master.
 	passTimeout = 10 * time.Second
+	// refreshTimeout bounds RefreshTables, for which a client's request waits.
+	refreshTimeout = 2 * time.Second
 	// maxOwnOffsets bounds the offsets that a slave gives to its master in one round.
 	maxOwnOffsets = 10_000
 )
@@ -209,6 +211,29 @@ func (node *Node) catchUp(ctx context.Context) error {
 	}
 	node.o.State.DropStrays()
 	return node.giveOwnOffsets(ctx) // only now: the master may have reset or deleted them
+}
+
+// applyMastersLog asks the master where its log ends, and applies the state records up to there.
+func (node *Node) applyMastersLog(ctx context.Context, readers string) error {
+	h, err := node.askToFollow(ctx, false, readers)
+	if err == nil {
+		err = node.awaitDispatched(ctx, h.LogEnd, time.Second)
+		node.o.State.CatchUp()
+	}
+	return err
+}
+
+// RefreshTables waits until a replica in Standby has every change that its master has confirmed, and reports whether it
+// does. Without a master it cannot know: the others may have confirmed a change that never came here.
+func (node *Node) RefreshTables() bool {
+	if !node.Standby() {
+		return true
+	} else if !node.Linked() || node.link.is(polledMaster) {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(node.o.Registrar.Context(), refreshTimeout)
+	defer cancel()
+	return node.applyMastersLog(ctx, "") == nil
 }
 
 // giveOwnOffsets commits on the master what consumers have done here while it was away.

@@ -177,25 +177,39 @@ func (q *Pull) sender() resets.Client {
 
 // CheckOffsets returns an error if no client may be told a group's offset. It may wait.
 func (svc *Service) CheckOffsets() error {
-	if c := svc.o.Cluster; c.LacksState() && !c.PollsTables() { // it has lost a disk or a state record, so they may be old
-		return offsetsNotCopied()
+	_, err := svc.checkOffsets()
+	return err
+}
+
+// checkOffsets also reports whether the offsets are the master's. If not, only a stored one may be told: an old offset
+// repeats messages, but a consumer that hears of none skips to the end of the queue.
+func (svc *Service) checkOffsets() (current bool, err error) {
+	c, self := svc.o.Cluster, svc.o.Self
+	current = c.RefreshTables()
+	switch lacks := c.LacksState(); {
+	case lacks && c.PollsTables():
+		return false, nil
+	case lacks: // it has lost a disk or a state record, so they may be very old
+		return false, errOffsetsNotCopied
+	case current || self.IsSlave() && !self.Isolated.Load() && svc.o.Config.Broker().SlaveReadEnable:
+		return current, nil
 	}
-	return nil
+	return false, errOffsetsNotCopied
 }
 
-func offsetsNotCopied() error {
-	return refusal.New(codec.RespServiceNotAvailable, "this replica has not copied the consumer offsets yet")
-}
+var errOffsetsNotCopied = refusal.New(codec.RespServiceNotAvailable,
+	"this replica has not copied the consumer offsets yet; ask the master")
 
-// QueryOffset returns the offset at which a group continues in a queue.
+// QueryOffset returns the offset at which a group continues in a queue. It may wait.
 func (svc *Service) QueryOffset(h *codec.QueryConsumerOffsetRequestHeader) (codec.QueueOffset, error) {
-	if err := svc.CheckOffsets(); err != nil {
+	current, err := svc.checkOffsets()
+	if err != nil {
 		return 0, err
 	}
 	if at, ok := svc.o.Offsets.Query(h.ConsumerGroup, h.Topic, h.QueueID); ok {
 		return at, nil
-	} else if svc.o.Cluster.LacksState() {
-		return 0, offsetsNotCopied()
+	} else if !current {
+		return 0, errOffsetsNotCopied
 	}
 	if err := svc.o.Self.CheckTables(); err != nil {
 		return 0, err

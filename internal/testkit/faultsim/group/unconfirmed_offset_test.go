@@ -3,6 +3,8 @@ package group
 import (
 	"testing"
 	"time"
+
+	"skylark/codec"
 )
 
 // A pull consumer keeps its offset through a failover. So it must not be told one that rests on unconfirmed records.
@@ -39,4 +41,56 @@ func TestPullConsumerIsToldNoOffsetThatAFailoverUndoes(t *testing.T) {
 			}
 		}
 	})
+}
+
+// Told that its group has no offset, a consumer begins at the end of the queue.
+func TestLateSlaveTellsTheOffsetsThatTheMasterHasConfirmed(t *testing.T) {
+	t.Parallel()
+	singleRun(t, majority+syncFlush, func(r *rig, master *machine) {
+		r.fill(master, plain, 10)
+		r.awaitSync()
+		slave := r.others(master)[0]
+		r.net.add(linkFault{from: master, to: slave, port: replicationPort, delay: lateLog})
+		for _, want := range []int{3, 7, 2} {
+			r.must(master, commit(consumers, at(want)))
+			if got := offsetIn(r.must(slave, queryOffset(consumers, queue))); int(got) != want {
+				r.fatalf("offset undone: the slave answers %d for %d", got, want)
+			}
+		}
+	})
+}
+
+func TestReplicaWithoutAMasterTellsOffsetsOnlyToThoseWhoCanPullThere(t *testing.T) {
+	t.Parallel()
+	const slavesServe = "slaveReadEnable=true\n"
+	f := func(name, settings string, restart, tellsStored bool) {
+		t.Run(name, func(t *testing.T) {
+			singleRun(t, majority+syncFlush+settings, func(r *rig, master *machine) {
+				r.fill(master, plain, 10)
+				r.must(master, putGroup("late", 2))
+				r.must(master, commit(consumers, at(3)))
+				elapse(longEnough)
+				slave := r.others(master)[0]
+				r.net.add(linkFault{from: master, to: slave, port: replicationPort, delay: time.Hour})
+				r.must(master, commit("late", at(5)))
+				r.cutPower(append(r.others(slave), r.controllers...)...)
+				if restart {
+					slave.kill()
+					slave.start()
+				}
+				elapse(2 * time.Second)
+				if answer := r.observer.callAt(slave, queryOffset("late", queue)); answer == nil ||
+					answer.Code != codec.RespServiceNotAvailable {
+					r.failf("offset undone: for a commit that it has missed, the replica answers %s", outcome(answer))
+				}
+				answer := r.observer.callAt(slave, queryOffset(consumers, queue))
+				if answer == nil || succeeded(answer) != tellsStored || tellsStored && offsetIn(answer) != 3 {
+					r.failf("for an offset that it has, the replica answers %s", outcome(answer))
+				}
+			})
+		})
+	}
+	f("slave", "", false, false)
+	f("slave that serves pulls", slavesServe, false, true)
+	f("restarted without a role", slavesServe, true, false)
 }
