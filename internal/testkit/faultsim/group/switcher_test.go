@@ -116,9 +116,23 @@ func (s *switcher) consume(failing int) {
 	}
 }
 
+// askForOffset often goes to a slave, as a client does whose route is old or lists no master.
+func (s *switcher) askForOffset(name string) *codec.Command {
+	req, to := queryOffset(switchingPops.group, slot{topic: name}), pick(s.session.rnd, s.brokers...)
+	var role body.EpochEntryCache
+	if decoded(s.callAt(to, request(codec.ReqGetBrokerEpochCache, nil, nil)), &role) && role.BrokerID != codec.MasterID {
+		answer := s.callAt(to, req.Clone())
+		if s.session.note("ask the slave %v for the offset in %s: %s", to, name, outcome(answer)); answer != nil &&
+			answer.Code != codec.RespServiceNotAvailable {
+			return answer
+		}
+	}
+	return s.call(req, "ask for the offset in "+name)
+}
+
 func (s *switcher) pull(name string, failing int) {
 	if _, known := s.next[name]; !known {
-		answer := s.call(queryOffset(switchingPops.group, slot{topic: name}), "ask for the offset in "+name)
+		answer := s.askForOffset(name)
 		if succeeded(answer) {
 			s.next[name] = offsetIn(answer)
 		} else if answer == nil || answer.Code != codec.RespQueryNotFound {
