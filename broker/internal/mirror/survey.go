@@ -12,6 +12,7 @@ import (
 	"skylark/codec/body"
 	"skylark/config"
 	"skylark/internal/shared/insight"
+	"skylark/internal/wording"
 	"skylark/store/timer"
 )
 
@@ -94,6 +95,11 @@ func (svc *Service) survey(ctx context.Context, src *source) (*survey, error) {
 var errRoleChanged = errors.New("the source's broker has changed its role or cut its log")
 
 func (svc *Service) surveyInOneRole(ctx context.Context, src *source) (s *survey, err error) {
+	defer func() {
+		if err != nil { // the source may come back in another role
+			src.traits.readAt = time.Time{}
+		}
+	}()
 	s = &survey{began: svc.o.Clock.Now(), progress: progress{Millis: svc.o.Clock.Millis()}}
 	if err := src.locate(ctx); err != nil {
 		return nil, err
@@ -200,6 +206,9 @@ func (s *source) readTraits(ctx context.Context, now time.Time) error {
 	}
 	if f, bad := config.Parse(string(text), "source"); err == nil && bad == nil {
 		keys := f.Map()
+		if keys["brokerRole"] == string(config.Slave) { // it may lack messages, topics and groups
+			return wording.Errorf("the source's last known master %s is a slave now", t.addr)
+		}
 		on := func(key string) bool { return strings.EqualFold(keys[key], "true") }
 		t.levels, t.hasTimer = keys["messageDelayLevel"], on("timerWheelEnable")
 		t.defaultMode, t.mayHaveLight = keys["defaultMessageRequestMode"], on("enableLmq")

@@ -20,6 +20,9 @@ import (
 var errOtherBroker = &refusal.Error{Code: codec.RespServiceNotAvailable, Cause: protocol.OtherBroker,
 	Remark: "the route is out of date: the request is for another broker"}
 
+// errFormerMaster keeps a mirror with an old route from taking a late or empty replica for the whole source.
+var errFormerMaster = refusal.New(codec.RespServiceNotAvailable, "the route is out of date: this broker is not the master")
+
 // checkAddressee refuses a request for another broker, whose address this one has inherited. The sender would mix up the
 // queues of the two. A static topic's broker name fits any broker.
 func (s *Server) checkAddressee(r *rpc.Request, row *reqtable.Row) bool {
@@ -58,7 +61,9 @@ func (s *Server) enter(r *rpc.Request, row *reqtable.Row) bool {
 		}
 	}
 	err := s.o.Admit.Enter(row.Code)
-	if err == nil {
+	if err == nil && s.o.Cluster.Standby() && fromMirror(r) {
+		err = errFormerMaster
+	} else if err == nil {
 		return true
 	}
 	if errors.Is(err, admit.ErrMoving) {

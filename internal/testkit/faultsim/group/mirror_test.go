@@ -90,14 +90,17 @@ func (w *mirrored) simulate(force bool) {
 
 // tell repeats a command until it succeeds, as an operator would.
 func (w *mirrored) tell(c insight.MirrorChange) {
+	w.await("the mirror takes the command "+string(c.Action), func() bool { return w.order(c) })
+}
+
+// order gives a command once, and reports whether it has succeeded.
+func (w *mirrored) order(c insight.MirrorChange) bool {
 	c.Name = "m"
-	w.await("the mirror takes the command "+string(c.Action), func() bool {
-		req := request(codec.ReqChangeMirror, nil, nil)
-		req.Body = sure(json.Marshal(c))
-		answer := w.copy.observer.callFor(time.Minute, w.copy.awaitMaster(), req)
-		w.note("%s: %s", c.Action, outcome(answer))
-		return succeeded(answer)
-	})
+	req := request(codec.ReqChangeMirror, nil, nil)
+	req.Body = sure(json.Marshal(c))
+	answer := w.copy.observer.callFor(time.Minute, w.copy.awaitMaster(), req)
+	w.note("%s: %s", c.Action, outcome(answer))
+	return succeeded(answer)
 }
 
 func (w *mirrored) status() (m insight.Mirror) {

@@ -97,6 +97,7 @@ export default {
   "delete the topic here, or see --accept-diverged": '请删除此处的主题，或参见 --accept-diverged',
   "the source's name servers: {}": '源集群的 NameServer：{}',
   "the source has no master of {}": '源集群没有 {} 的主节点',
+  "the source's last known master {} is a slave now": '源集群最后已知的主节点 {} 现在是从节点',
   "a right is missing: {}": '缺少权限：{}', // matched only: earlier releases
   "this mirror leaves the {} at the source ({}): {}": '此镜像不复制源集群的 {1} 个{0}：{2}',
   "static topics": '静态主题',

@@ -1,0 +1,64 @@
+package group
+
+import (
+	"testing"
+	"time"
+
+	"skylark/internal/shared/insight"
+)
+
+// While the source's name servers cannot be reached, a mirror goes on with the last master that they listed.
+func TestMirrorTakesNothingFromAFormerMasterOfItsSource(t *testing.T) {
+	t.Parallel()
+	const slavesServe = "slaveReadEnable=true\n"
+	f := func(name, settings string, promote bool, comeBack func(r *rig, old *machine)) {
+		t.Run(name, func(t *testing.T) {
+			singleRun(t, majority+syncFlush+registers+settings, func(r *rig, old *machine) {
+				names := r.startNameServer()
+				defer names.end(false)
+				r.withTarget(majority, func(w *mirrored) {
+					r.fill(old, plain, 10)
+					r.must(old, commit(consumers, at(4)))
+					w.create()
+					elapse(longEnough)
+					for _, m := range w.copy.brokers {
+						r.net.add(linkFault{from: names, to: m, delay: forever})
+					}
+					master, missedFrom := r.failOverCutOff(old), time.Now().UnixMilli()
+					r.fill(master, plain, 5)
+					comeBack(r, old)
+					if elapse(time.Minute); promote {
+						w.order(insight.MirrorChange{Action: insight.PromoteMirror})
+					}
+					elapse(2 * time.Minute)
+					if m := w.status(); m.Connected || m.SourceIdle || m.CompleteUntil > missedFrom {
+						r.failf("silent difference: the mirror lacks 5 messages, and says %+v", m)
+					}
+					w.copy.expect(w.copy.awaitMaster(), offsetKey(consumers, queue), "4")
+					r.net.heal()
+					if elapse(2 * time.Minute); len(w.copy.contents(queue)) != 15 {
+						r.failf("mirror: a gap or a duplicate")
+					}
+				})
+			})
+		})
+	}
+	late := func(_ *rig, old *machine) { old.start() }
+	wiped := func(_ *rig, old *machine) { old.wipe(); old.start() }
+	f("late", "", false, late)
+	f("late, during a promotion", slavesServe, true, late)
+	f("wiped", slavesServe, false, wiped)
+	// Only its settings show the role, as with RocketMQ.
+	f("with a fixed role", slavesServe, false, func(r *rig, old *machine) {
+		old.settings = slavesServe + "enableControllerMode=false\nbrokerRole=SLAVE\nbrokerId=9\n"
+		old.start()
+	})
+}
+
+// failOverCutOff kills the master, and returns a successor whose log will not reach it.
+func (r *rig) failOverCutOff(old *machine) *machine {
+	old.kill()
+	master := r.awaitService()
+	r.net.add(linkFault{from: master, to: old, port: replicationPort, delay: forever})
+	return master
+}
