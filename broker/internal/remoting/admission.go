@@ -20,9 +20,6 @@ import (
 var errOtherBroker = &refusal.Error{Code: codec.RespServiceNotAvailable, Cause: protocol.OtherBroker,
 	Remark: "the route is out of date: the request is for another broker"}
 
-// errFormerMaster keeps a mirror with an old route from taking a late or empty replica for the whole source.
-var errFormerMaster = refusal.New(codec.RespServiceNotAvailable, "the route is out of date: this broker is not the master")
-
 // checkAddressee refuses a request for another broker, whose address this one has inherited. The sender would mix up the
 // queues of the two. A static topic's broker name fits any broker.
 func (s *Server) checkAddressee(r *rpc.Request, row *reqtable.Row) bool {
@@ -61,9 +58,10 @@ func (s *Server) enter(r *rpc.Request, row *reqtable.Row) bool {
 		}
 	}
 	err := s.o.Admit.Enter(row.Code)
-	if err == nil && s.o.Cluster.Standby() && fromMirror(r) {
-		err = errFormerMaster
-	} else if err == nil {
+	if err == nil {
+		err = s.checkMirror(r, row.Code)
+	}
+	if err == nil {
 		return true
 	}
 	if errors.Is(err, admit.ErrMoving) {
@@ -81,6 +79,18 @@ func (s *Server) enter(r *rpc.Request, row *reqtable.Row) bool {
 		result(err).send(r)
 	}
 	return err == nil
+}
+
+// checkMirror keeps a mirror with an old route from taking a former master, which may be late or empty, for the whole
+// source. It may still pull, because this replica could be the last one that has those messages.
+func (s *Server) checkMirror(r *rpc.Request, code int) error {
+	if protocol.Is(code, protocol.Send|protocol.Pull|protocol.Pop) || !s.o.Config.Broker().EnableControllerMode ||
+		!fromMirror(r) {
+		return nil
+	} else if err := s.o.Cluster.Leads(); err != nil {
+		return refusal.Wrap(codec.RespServiceNotAvailable, err)
+	}
+	return nil
 }
 
 // slaveRefusal is what clients expect from a slave.

@@ -11,7 +11,7 @@ import (
 func TestMirrorTakesNothingFromAFormerMasterOfItsSource(t *testing.T) {
 	t.Parallel()
 	const slavesServe = "slaveReadEnable=true\n"
-	f := func(name, settings string, promote bool, comeBack func(r *rig, old *machine)) {
+	f := func(name, settings string, promote bool, fail, comeBack func(r *rig, old *machine)) {
 		t.Run(name, func(t *testing.T) {
 			singleRun(t, majority+syncFlush+registers+settings, func(r *rig, old *machine) {
 				names := r.startNameServer()
@@ -24,7 +24,12 @@ func TestMirrorTakesNothingFromAFormerMasterOfItsSource(t *testing.T) {
 					for _, m := range w.copy.brokers {
 						r.net.add(linkFault{from: names, to: m, delay: forever})
 					}
-					master, missedFrom := r.failOverCutOff(old), time.Now().UnixMilli()
+					fail(r, old)
+					r.await("another master", func() bool { m := r.observer.lookUp().master; return m != nil && m != old })
+					master := r.awaitService()
+					r.net.add(linkFault{from: master, to: old, port: replicationPort, delay: forever})
+					elapse(25 * time.Second) // a master that is cut off counts on its slaves for haHousekeepingInterval
+					missedFrom := time.Now().UnixMilli()
 					r.fill(master, plain, 5)
 					comeBack(r, old)
 					if elapse(time.Minute); promote {
@@ -43,22 +48,15 @@ func TestMirrorTakesNothingFromAFormerMasterOfItsSource(t *testing.T) {
 			})
 		})
 	}
-	late := func(_ *rig, old *machine) { old.start() }
-	wiped := func(_ *rig, old *machine) { old.wipe(); old.start() }
-	f("late", "", false, late)
-	f("late, during a promotion", slavesServe, true, late)
-	f("wiped", slavesServe, false, wiped)
+	kill := func(_ *rig, old *machine) { old.kill() }
+	start := func(_ *rig, old *machine) { old.start() }
+	f("late", "", false, kill, start)
+	f("late, during a promotion", slavesServe, true, kill, start)
+	f("wiped", slavesServe, false, func(_ *rig, old *machine) { old.wipe() }, start)
+	f("cut off from its group", "", false, (*rig).isolate, func(*rig, *machine) {})
 	// Only its settings show the role, as with RocketMQ.
-	f("with a fixed role", slavesServe, false, func(r *rig, old *machine) {
+	f("with a fixed role", slavesServe, false, kill, func(_ *rig, old *machine) {
 		old.settings = slavesServe + "enableControllerMode=false\nbrokerRole=SLAVE\nbrokerId=9\n"
 		old.start()
 	})
-}
-
-// failOverCutOff kills the master, and returns a successor whose log will not reach it.
-func (r *rig) failOverCutOff(old *machine) *machine {
-	old.kill()
-	master := r.awaitService()
-	r.net.add(linkFault{from: master, to: old, port: replicationPort, delay: forever})
-	return master
 }
