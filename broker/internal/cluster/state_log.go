@@ -28,8 +28,8 @@ var ErrNotMaster = refusal.New(codec.RespSystemError, "this broker is not the ma
 const (
 	// passTimeout bounds a request that a slave passes on to its master.
 	passTimeout = 10 * time.Second
-	// refreshTimeout bounds RefreshTables, for which a client's request waits.
-	refreshTimeout = 2 * time.Second
+	// catchUpTimeout bounds CatchUpWithMaster, for which a client's request waits.
+	catchUpTimeout = 2 * time.Second
 	// maxOwnOffsets bounds the offsets that a slave gives to its master in one round.
 	maxOwnOffsets = 10_000
 )
@@ -223,15 +223,15 @@ func (node *Node) applyMastersLog(ctx context.Context, readers string) error {
 	return err
 }
 
-// RefreshTables waits until a replica in Standby has every change that its master has confirmed, and reports whether it
-// does. Without a master it cannot know: the others may have confirmed a change that never came here.
-func (node *Node) RefreshTables() bool {
+// CatchUpWithMaster waits until a replica in Standby has the messages and changes that are in its master's log now, and
+// reports whether it does. Without a master it cannot know: the others may have confirmed what never came here.
+func (node *Node) CatchUpWithMaster() bool {
 	if !node.Standby() {
 		return true
 	} else if !node.Linked() || node.link.is(polledMaster) {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(node.o.Registrar.Context(), refreshTimeout)
+	ctx, cancel := context.WithTimeout(node.o.Registrar.Context(), catchUpTimeout)
 	defer cancel()
 	return node.applyMastersLog(ctx, "") == nil
 }

@@ -185,7 +185,7 @@ func (svc *Service) CheckOffsets() error {
 // repeats messages, but a consumer that hears of none skips to the end of the queue.
 func (svc *Service) checkOffsets() (current bool, err error) {
 	c, self := svc.o.Cluster, svc.o.Self
-	current = c.RefreshTables()
+	current = c.CatchUpWithMaster()
 	switch lacks := c.LacksState(); {
 	case lacks && c.PollsTables():
 		return false, nil

@@ -92,8 +92,8 @@ type Replica interface {
 	LacksState() bool
 	// PollsTables reports that the last master wrote no state records, so that the slave copies its tables.
 	PollsTables() bool
-	// RefreshTables waits until this replica has all confirmed changes of the tables, and reports whether it does.
-	RefreshTables() bool
+	// CatchUpWithMaster waits until this replica has all confirmed changes, and reports whether it does.
+	CatchUpWithMaster() bool
 	// AdoptTopic adds the queues of a topic that the log has and the table lacks.
 	AdoptTopic(name string)
 	// PushModes has a master's slaves copy the request modes.

@@ -141,9 +141,9 @@ type standby struct {
 	lacksState, polls bool
 }
 
-func (r standby) LacksState() bool    { return r.lacksState }
-func (r standby) PollsTables() bool   { return r.polls }
-func (r standby) RefreshTables() bool { return !r.lacksState }
+func (r standby) LacksState() bool        { return r.lacksState }
+func (r standby) PollsTables() bool       { return r.polls }
+func (r standby) CatchUpWithMaster() bool { return !r.lacksState }
 
 // Its master writes no state records, so none can be missing.
 func TestSlaveThatPollsTellsOnlyTheOffsetsThatItHas(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 
 	"skylark/broker/consumeradmin"
 	"skylark/broker/internal/clients"
+	"skylark/broker/internal/cluster"
 	"skylark/broker/internal/consume"
 	"skylark/broker/internal/manage"
 	"skylark/broker/internal/refusal"
@@ -24,6 +25,7 @@ import (
 type queryProcessor struct {
 	manage  *manage.Service
 	consume *consume.Service
+	cluster *cluster.Node
 	static  staticQueues
 	guard   guard
 }
@@ -106,8 +108,14 @@ func (p *queryProcessor) answering(r *rpc.Request, topic string, id int32) func(
 	}
 }
 
+var errBehindMaster = refusal.New(codec.RespServiceNotAvailable,
+	"this broker is a slave that has not caught up with its master; repeat the command")
+
 func (p *queryProcessor) maxOffset(r *rpc.Request, h *codec.GetMaxOffsetRequestHeader) response {
 	if r.Cmd.Lookup(insight.Appended) != nil {
+		if !p.cluster.CatchUpWithMaster() { // a drain takes the answer for proof that no message has come
+			return result(errBehindMaster)
+		}
 		return offsetResult(p.manage.NextOffset(h.Topic, h.QueueID), nil)
 	}
 	answer, c, id := p.answering(r, h.Topic, h.QueueID), peerOf(r), h.QueueID

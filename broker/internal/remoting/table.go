@@ -170,7 +170,7 @@ func addMetadataRows(t *reqtable.Table, p *pools, o *Options) {
 }
 
 func addQueryRows(t *reqtable.Table, p *pools, o *Options) {
-	query := &queryProcessor{o.Manage, o.Consume, staticQueues{o.StaticQueues}, guard{o}}
+	query := &queryProcessor{o.Manage, o.Consume, o.Cluster, staticQueues{o.StaticQueues}, guard{o}}
 	addShared(t, codec.ReqQueryMessage, p.query, withHeader(query.byKey))
 	t.Add(codec.ReqSearchMessages, p.search, reqtable.Topic, reqtable.Sub, withHeader((&searchProcessor{o.Manage}).scan))
 	t.Add(codec.ReqViewMessageByID, p.query, reqtable.Topic, reqtable.Get, withHeader(query.byOffset))

@@ -121,6 +121,7 @@ type PulledQueue struct {
 const WithReaders, HiddenReaders = "skylarkWithReaders", "skylarkHiddenReaders"
 
 // Appended is a field of GET_MAX_OFFSET. A master then also counts the messages that wait for its disk or its replicas.
+// In controller mode a slave first catches up with its master, or refuses.
 const Appended = "skylarkAppended"
 
 // Owed is a field of QUERY_TOPIC_CONSUME_BY_WHO. It asks instead for the groups that are owed all messages of a static
