@@ -180,7 +180,8 @@ func (w *worker) step(l *link, resp *codec.Command) (err error) {
 	switch next := l.status().next; {
 	case res.MaxOffset < next && res.Code != codec.RespSuccess:
 		return lostError(res.MaxOffset, next)
-	case res.MinOffset > next && res.Code != codec.RespSuccess:
+	// A slave does not move the offset on, because its log may begin later than its master's.
+	case res.MinOffset > next && res.Code != codec.RespSuccess && res.NextBeginOffset > next:
 		return w.skipExpired(l, next, res.MinOffset)
 	case res.Code == codec.RespSuccess, res.Code == codec.RespPullRetryImmediately && res.NextBeginOffset > next:
 		if err := w.prove(l, res); err != nil {

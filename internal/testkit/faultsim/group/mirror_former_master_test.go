@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"skylark/codec"
 	"skylark/internal/shared/insight"
 )
 
@@ -58,5 +59,37 @@ func TestMirrorTakesNothingFromAFormerMasterOfItsSource(t *testing.T) {
 	f("with a fixed role", slavesServe, false, kill, func(_ *rig, old *machine) {
 		old.settings = slavesServe + "enableControllerMode=false\nbrokerRole=SLAVE\nbrokerId=9\n"
 		old.start()
+	})
+}
+
+// A slave's log may begin later than its master's, so its first offset does not show what has expired.
+func TestMirrorSkipsNothingThatOnlyAFormerMasterLacks(t *testing.T) {
+	t.Parallel()
+	const count = 400 // more than one log file
+	singleRun(t, majority+syncFlush+registers+"slaveReadEnable=true\nsyncFromLastFile=true\n", func(r *rig, old *machine) {
+		names := r.startNameServer()
+		defer names.end(false)
+		r.withTarget(majority, func(w *mirrored) {
+			r.awaitSync()
+			w.create()
+			elapse(longEnough)
+			for _, m := range w.copy.brokers {
+				r.net.add(linkFault{from: names, to: m, delay: forever})
+			}
+			old.wipe()
+			master := r.awaitService()
+			r.fill(master, plain, count)
+			old.start()
+			elapse(time.Minute)
+			first := request(codec.ReqGetMinOffset, &codec.TopicQueueRequestHeader{Topic: topic}, nil)
+			if offsetIn(r.must(old, first)) == 0 {
+				r.fatalf("the former master has the whole queue")
+			}
+			r.net.heal()
+			elapse(2 * time.Minute)
+			if got := len(w.copy.contents(queue)); got != count {
+				r.failf("mirror: it has %d of %d messages, and says %+v", got, count, w.status())
+			}
+		})
 	})
 }
