@@ -215,6 +215,10 @@ func (r *runner) round(demanded bool) error {
 	if errors.Is(err, errNoMaster) && r.record().Retired {
 		return r.withoutSource()
 	} else if err != nil {
+		// A source that cannot prove its role still serves pulls, and may have the last copy of those messages.
+		if client.IsResponse(err, codec.RespServiceNotAvailable) && !r.Paused && r.record().Covered != nil { // see upgrade
+			r.startLinks()
+		}
 		return err
 	}
 	r.located.Store(r.src)
@@ -269,12 +273,17 @@ func (r *runner) follow(s *survey) error {
 		return err
 	}
 	r.followOwed(s)
+	r.startLinks()
+	return r.holdBack(s)
+}
+
+// startLinks gives the idle links to the workers.
+func (r *runner) startLinks() {
 	for len(r.idle) > 0 && r.circulating.Load() < int64(cap(r.ready)) {
 		r.circulating.Add(1)
 		r.ready <- r.idle[0]
 		r.idle = r.idle[1:]
 	}
-	return r.holdBack(s)
 }
 
 // addLinks makes the links that the table calls for.

@@ -93,3 +93,25 @@ func TestMirrorSkipsNothingThatOnlyAFormerMasterLacks(t *testing.T) {
 		})
 	})
 }
+
+// That master cannot prove its role, but has the last copy of what the mirror lacks.
+func TestResumedMirrorCopiesFromAMasterThatHasLostItsGroup(t *testing.T) {
+	t.Parallel()
+	singleRun(t, majority+syncFlush+registers, func(r *rig, master *machine) {
+		defer r.startNameServer().end(false)
+		r.withTarget(majority, func(w *mirrored) {
+			r.fill(master, plain, 10)
+			w.create()
+			elapse(longEnough)
+			w.tell(insight.MirrorChange{Action: insight.PauseMirror})
+			r.fill(master, plain, 5)
+			r.cutPower(append(r.others(master), r.controllers...)...)
+			elapse(time.Minute)
+			w.tell(insight.MirrorChange{Action: insight.ResumeMirror})
+			elapse(time.Minute)
+			if got, m := len(w.copy.contents(queue)), w.status(); got != 15 || m.Connected {
+				r.failf("mirror: it has %d of 15 messages, and says %+v", got, m)
+			}
+		})
+	})
+}
