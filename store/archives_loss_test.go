@@ -2,6 +2,10 @@ package store
 
 import (
 	"errors"
+	"fmt"
+	"path"
+	"strconv"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -285,6 +289,64 @@ func TestDamageOnEveryReplicaIsNotCopiedInEachComparison(t *testing.T) {
 		late.wait(10 * time.Minute)
 		require.Len(t, late.wantsOf(master), 1, "it may have been restored there")
 	})
+}
+
+// A backup is that of one replica, and each replica has its own name for a segment.
+func TestRestoredSegmentIsReadAndReachesTheOtherReplicas(t *testing.T) {
+	for name, age := range map[string]int64{"same name": 0, "older name": -1, "newer name": 1} {
+		for _, asked := range []string{"all replicas", "some replicas"} {
+			t.Run(name+"/"+asked, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					var settings lossSettings
+					disk := vfs.NewMem()
+					master := openArchived(t, disk, "/s", compacting, settings.apply)
+					master.Backfill().RepairIf(func() bool { return asked != "all replicas" })
+					values := master.fill("T", "t", 5)
+					require.True(t, master.expire())
+					file := master.segments("T")[0]
+					backup, err := vfs.ReadFile(disk, file)
+					require.NoError(t, errors.Join(err, disk.Corrupt(file, 150, 20, zeroOut)))
+					late := lateReplica(master, vfs.NewMem(), settings.apply)
+					require.NoError(t, late.take(master, late.wantsOf(master)[0], true))
+					require.NoError(t, late.Backfill().Close(late.Backfill().Gap()))
+					master.requireStop(values)
+
+					fields := strings.Split(file, "-")
+					generation, err := strconv.ParseInt(fields[2], 10, 64)
+					fields[2] = fmt.Sprint(generation + age)
+					require.NoError(t, errors.Join(err, vfs.WriteFileAtomic(disk, strings.Join(fields, "-"), backup, false)))
+					master.wait(time.Minute)
+					master.requireValues("T", values)
+					require.Len(t, master.segments("T"), 1)
+					wants := late.wantsOf(master)
+					require.Len(t, wants, 1)
+					require.NoError(t, late.take(master, wants[0], false))
+					late.requireValues("T", values)
+				})
+			})
+		}
+	}
+}
+
+func TestWaitForTheOtherReplicasNamesTheSegment(t *testing.T) {
+	harms := []func(disk *vfs.MemFS, file string) error{(*vfs.MemFS).Remove,
+		func(disk *vfs.MemFS, file string) error { return disk.Corrupt(file, 150, 20, zeroOut) }}
+	for _, harm := range harms {
+		synctest.Test(t, func(t *testing.T) {
+			var settings lossSettings
+			settings.skip.Store(true)
+			disk := vfs.NewMem()
+			s := openArchived(t, disk, "/s", compacting, settings.apply)
+			s.Backfill().RepairIf(func() bool { return true })
+			values := s.fill("T", "t", 5)
+			require.True(t, s.expire())
+			file := s.segments("T")[0]
+			require.NoError(t, harm(disk, file))
+			s.requireStop(values)
+			require.ErrorContains(t, s.get("T", 0).Err, path.Base(file))
+			require.ErrorContains(t, s.get("T", 0).Err, "start the replicas that are down")
+		})
+	}
 }
 
 func TestSegmentThatVanishesWhileItsLogFileIsKeptIsWrittenAgain(t *testing.T) {

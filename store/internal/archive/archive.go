@@ -278,7 +278,8 @@ func (a *Archive) round() error {
 	} else if a.local.CommitLog.MinOffset() > 0 && now.Sub(a.listed) >= firstRelist<<a.relists && !a.outdated.Swap(true) {
 		a.relists++
 	}
-	if now.Sub(a.listed) >= firstRelist && a.awaitsRestore.Swap(false) {
+	awaited := now.Sub(a.listed) >= firstRelist && a.awaitsRestore.Swap(false)
+	if awaited {
 		a.outdated.Store(true)
 	}
 	if err := a.load(); err != nil {
@@ -289,6 +290,9 @@ func (a *Archive) round() error {
 		a.tidied = now
 	}
 	err := errors.Join(a.retryStamp(), a.number())
+	if awaited || due { // before the sweep, which deletes a restored segment that the damaged one hides
+		err = errors.Join(err, a.takeRestored())
+	}
 	if due {
 		err = errors.Join(err, a.sweep())
 	}

@@ -151,7 +151,7 @@ func (a *Archive) download(key partKey, ref blockRef, p *part) {
 		p.records, p.err = a.readBlock(key.segment, ref)
 	}
 	if p.err == nil {
-		if a.cache.slow.Store(false); key.missing {
+		if a.cache.slow.Store(false); key.missing || a.compacts() && a.broken(key.segment) {
 			a.awaitsRestore.Store(true)
 		}
 		return
@@ -256,8 +256,11 @@ func (a *Archive) readBlock(s *segment, ref blockRef) ([]Record, error) {
 	if sums[0] != sums[1] {
 		return nil, fmt.Errorf("store: two reads of %s differ", s.name())
 	}
+	if a.compacts() {
+		a.awaitsRestore.Store(true)
+	}
 	if a.awaitsRepair(s) {
-		return nil, errFilling
+		return nil, repairError{s}
 	}
 	found := slices.Collect(records(b, s.QueueKey, true))
 	var kept []Record

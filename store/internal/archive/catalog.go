@@ -238,6 +238,16 @@ func (c *catalog) find(s *segment) *segment {
 	return nil
 }
 
+// copiesOf returns the segments that should have the same bytes as s, hidden or not.
+func (c *catalog) copiesOf(s *segment) []*segment {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if l := c.layout(s.QueueKey); l != nil {
+		return slices.DeleteFunc(slices.Clone(l.all), func(other *segment) bool { return !other.sameContent(s) })
+	}
+	return nil
+}
+
 func (c *catalog) keys() []base.QueueKey {
 	c.mu.Lock()
 	defer c.mu.Unlock()

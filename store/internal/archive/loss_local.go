@@ -79,6 +79,42 @@ func (a *Archive) saveVanished() (err error) {
 	return err
 }
 
+// takeRestored looks for the damaged local segments that an operator has restored, in place or under the name that another
+// replica gave them. It writes each again under a new name, because the other replicas put off one that they have seen
+// damaged. The caller holds work.
+func (a *Archive) takeRestored() error {
+	if !a.compacts() || a.backfill == nil || a.unverified() { // Prune tells the segments from before a gap by their names
+		return nil
+	}
+	defer a.backfill.clearMended()
+	for key := range a.damagedSegments.Range {
+		lost := key.(segment)
+		for _, s := range a.catalog.copiesOf(&lost) {
+			if object, err := a.readRange(a.ctx, s, 0, s.size()); err == nil && s.intact(object) {
+				if err := a.renew(s, object); err != nil {
+					return err
+				}
+				a.damagedSegments.Delete(key)
+				break
+			}
+		}
+	}
+	return nil
+}
+
+// renew stores an intact object in place of the visible parts of its copies.
+func (a *Archive) renew(s *segment, object []byte) error {
+	for _, sp := range a.catalog.spans(s.QueueKey, s.next) {
+		if sp.sameContent(s) {
+			if err := a.putPart(s, object, sp.Range, true); err != nil {
+				return err
+			}
+		}
+	}
+	a.local.Log.Warn("a damaged segment has been restored", "segment", s.name())
+	return a.remove(s.QueueKey, func(old *segment, visible bool) bool { return !visible && old.sameContent(s) })
+}
+
 // ForgetVanished lets reads pass over the local segments that have vanished so far.
 func (f *Backfill) ForgetVanished() error {
 	a := f.local

@@ -37,6 +37,9 @@ func (a *Archive) unloaded(topic string) error { return a.errorUnless(a.complete
 
 func (a *Archive) errorUnless(known bool, topic string) error {
 	if a.awaits(topic) {
+		if s := a.backfill.suspectIn(topic); s != nil && a.compacts() {
+			return repairError{s}
+		}
 		return errFilling
 	}
 	if a.backfill.lacksTierOf(topic) {

@@ -214,8 +214,8 @@ func (a *Archive) MayLackRecord(phyOffset int64) error {
 	}
 	covers := func(s *segment) bool { return s.firstPhy <= phyOffset && phyOffset < s.endPhy }
 	for s := range a.backfill.suspects.segments.Range {
-		if covers(new(s.(segment))) {
-			return errFilling
+		if suspect := new(s.(segment)); covers(suspect) {
+			return repairError{suspect}
 		}
 	}
 	for _, sp := range a.vanished.everySpan() {

@@ -28,14 +28,27 @@ func (f *Backfill) suspect(lost *segment) {
 	}
 }
 
-func (f *Backfill) suspected(topic string) bool {
+func (f *Backfill) suspected(topic string) bool { return f.suspectIn(topic) != nil }
+
+// suspectIn returns one of the suspects of a topic, or nil.
+func (f *Backfill) suspectIn(topic string) *segment {
 	for s := range f.suspects.segments.Range {
 		if s.(segment).Topic == topic {
-			return true
+			return new(s.(segment))
 		}
 	}
-	return false
+	return nil
 }
+
+// repairError is errFilling with its cause. The wait has no end while a replica is down.
+type repairError struct{ suspect *segment }
+
+func (e repairError) Error() string {
+	return "store: the archived segment " + e.suspect.name() + " is damaged or missing, and the other replicas are asked " +
+		"for a copy; if this lasts, start the replicas that are down"
+}
+
+func (repairError) Unwrap() error { return errFilling }
 
 // clearMended ends the wait for the segments whose offsets others answer for now.
 func (f *Backfill) clearMended() {
