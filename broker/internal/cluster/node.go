@@ -134,8 +134,8 @@ type Services struct {
 	QueuedSends func() int
 	// Elected is called when this broker has been elected, before it serves. It does not wait.
 	Elected func()
-	// AdoptBroadcasters is called when an elected master has its whole log in the queues, and when a slave begins to act as
-	// master. It may wait for the disk.
+	// AdoptBroadcasters is called before an elected master serves requests, and when a slave begins to act as master.
+	// It may wait for the disk.
 	AdoptBroadcasters func()
 	// RestartConsumers is called when this broker has been elected. It does not wait.
 	RestartConsumers func(route func(topic string) (*body.TopicRouteData, error))

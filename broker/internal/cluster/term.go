@@ -141,6 +141,7 @@ func (t *term) open() error {
 		node.electedAt.Store(node.o.Clock.Millis())
 	}
 	node.o.Services.Elected()
+	node.o.Services.AdoptBroadcasters() // their pulls may be let go before the log is confirmed
 	t.serving.Store(true)
 	node.publishRole(codec.MasterID, config.SyncMaster)
 	node.o.Services.RestartConsumers(node.o.Registrar.Route)
@@ -151,7 +152,6 @@ func (t *term) open() error {
 		}
 		node.correctReviveOffsets()
 		t.atEnd(node.o.Services.Receive.Inherit(node.epochBefore(t.inherited), t.confirmed, t.inherited))
-		node.o.Services.AdoptBroadcasters()
 		t.release() // a timer that did not stand by may take long to load
 		if err := t.startEngines(); err != nil {
 			node.o.Log.Error("timer not started", "error", err)

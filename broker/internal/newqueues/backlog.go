@@ -34,11 +34,19 @@ func (svc *Service) OweBacklog(r insight.Reader) bool {
 		}
 		return len(readers) > 0
 	}
-	owed := map[stale.Reader]int64{}
+	st, owed := svc.o.Store, map[stale.Reader]int64{}
+	shown := st.DispatchedWhere()
 	for _, id := range Range(0, t.Config.ReadQueueNums) {
-		if at := max(offsets[id], svc.o.Store.MinOffset(r.Topic, id), 0); at < svc.o.Store.MaxOffset(r.Topic, id) {
-			owed[reader(id)] = max(svc.o.Store.StoreTimeOf(r.Topic, id, at), earliest, stale.Always+1) // drains ignore Always
+		var since int64
+		switch at := max(offsets[id], st.MinOffset(r.Topic, id), 0); {
+		case at < st.MaxOffset(r.Topic, id):
+			since = st.StoreTimeOf(r.Topic, id, at)
+		case at < st.NextOffset(r.Topic, id): // a new master does not know yet that these were acknowledged
+			since = st.StoreTimeAfter(shown)
+		default:
+			continue
 		}
+		owed[reader(id)] = max(since, earliest, stale.Always+1) // drains ignore Always
 	}
 	svc.o.Stale.AddIdleEach(maps.All(owed))
 	return len(owed) > 0

@@ -72,3 +72,45 @@ func TestForwardedPopEndsWithItsConnection(t *testing.T) {
 		})
 	}
 }
+
+// The heartbeat has reached the new master while it was a slave, and its log is confirmed only after a second or two.
+func TestFirstBroadcasterGetsTheBacklogAtAMasterWhoseLogIsUnconfirmed(t *testing.T) {
+	t.Parallel()
+	f := func(name string, confirmedBacklog int, pullsAtOnce bool) {
+		t.Run(name, func(t *testing.T) {
+			singleRun(t, majority+syncFlush, func(r *rig, old *machine) {
+				n := newNewcomers(r, old)
+				n.send()
+				r.must(old, putGroup(remodelledGroup, 16))
+				r.must(old, commit(remodelledGroup, slot{arrivalTopic, 0, 1}))
+				c := n.add(old, remodelledGroup, n.credentials())
+				for range confirmedBacklog {
+					n.send()
+				}
+				elapse(recordTime)
+				r.delayLog(old, lateLog) // the slaves get the next message, but not the news that it is confirmed
+				n.send()
+				r.delayLog(old, forever)
+				r.cutPower(append([]*machine{old}, r.controllers...)...)
+				elapse(time.Minute) // so the backlog is older than the consumer
+				for _, m := range r.others(old) {
+					r.delayLog(m, lateLog)
+					c.callAt(m, c.heartbeat())
+				}
+				for _, m := range r.controllers {
+					m.start()
+				}
+				if c.master = r.awaitMaster(); pullsAtOnce && c.takeQueue() {
+					c.pull()
+				}
+				r.net.heal()
+				if master := r.awaitService(); !pullsAtOnce {
+					c.client.Drop(master.addr()) // with the end that the broker has noted at the heartbeat
+				}
+				n.finish()
+			})
+		})
+	}
+	f("it pulls at once", 2, true)
+	f("the whole backlog is unconfirmed", 0, false)
+}
