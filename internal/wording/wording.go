@@ -46,9 +46,9 @@ func Textf(format string, args ...any) *Text {
 // depends on it.
 var counted = regexp.MustCompile(`(?:%d|%\[\d\]v|\{\}) (?:(?:consumer|dead|more|unread|write) )?` +
 	`(?:ack|byte|client|connection|group|letter|message|minute|offset|queue|record|retrie|subscription|topic|transaction)` +
-	`(s)\b(?:(?: of topic (?:%s|\{\}))? (are|were|wait)\b)?`)
+	`(s)\b(?:(?: of the source| of topic (?:%s|\{\}))? (are|have|were|wait)\b)?`)
 
-var singularVerbs = map[string]string{"are": "is", "were": "was", "wait": "waits"}
+var singularVerbs = map[string]string{"are": "is", "have": "has", "were": "was", "wait": "waits"}
 
 // singular returns a format or an id with a singular after each count of 1. argsOf gives the arguments of a prefix.
 func singular(template string, argsOf func(prefix string) []string) string {

@@ -107,6 +107,8 @@ func TestCountOfOneHasASingularAndKeepsItsID(t *testing.T) {
 	f("1 retry is left, 0 bytes", "{} retries are left, {} bytes", "%d retries are left, %d bytes", 1, 0)
 	f("1 dead letter was not resent", "{} dead letters were not resent", "%d dead letters were not resent", 1)
 	f("1 message of topic T waits here", "{} messages of topic {} wait here", "%d messages of topic %s wait here", 1, "T")
+	f("1 client of the source has not asked", "{} clients of the source have not asked",
+		"%d clients of the source have not asked", 1)
 }
 
 func TestPluralOfAnOlderServerKeepsItsID(t *testing.T) {
