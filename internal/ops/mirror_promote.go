@@ -75,6 +75,9 @@ func (s *Session) PromoteMirror(ctx context.Context, a *PromoteArgs) (_ *Plan, e
 	if a.Force {
 		p.Queues, begin = run.queues(), "stop copying; what was not copied is lost here"
 	} else {
+		if len(run.parts[0].Value.Spec.Groups) > 0 {
+			begin = "begin the promotion; the source stays writable"
+		}
 		p.add(everywhere, "catch up", func(ctx context.Context) (string, error) { return "", run.await(ctx, run.caughtUp) })
 	}
 	p.add(everywhere, begin, run.begin).needsEarlier = true
@@ -106,6 +109,8 @@ func (run *promotion) check() error {
 		case run.Force && m.Connected && !m.Ended:
 			run.s.warnf("the source broker %s answers, and will go on taking sends that never arrive here", m.Spec.Broker)
 		case run.Force:
+		case r.Broker.ID != codec.MasterID:
+			return errorf("%s has no master in this cluster; try again when it has one", r.Broker.Name)
 		case m.Paused:
 			return Invalidf("mirror %s is paused", m.Name)
 		case m.Problem != "":

@@ -231,6 +231,10 @@ func (s *Session) GetMirror(ctx context.Context, a *MirrorStatusArgs) (*MirrorSt
 	if err != nil {
 		return nil, err
 	}
+	return s.describeMirror(ctx, parts), nil
+}
+
+func (s *Session) describeMirror(ctx context.Context, parts []Answer[*insight.Mirror]) *MirrorStatus {
 	st, waiting := &MirrorStatus{Topics: []MirrorTopic{}, Queues: []MirrorQueue{}}, int64(0)
 	warned := s.warnOfParts(parts)
 	st.Stragglers, _ = s.stragglers(ctx, parts)
@@ -249,13 +253,15 @@ func (s *Session) GetMirror(ctx context.Context, a *MirrorStatusArgs) (*MirrorSt
 	}
 	if s.requireComplete() != nil {
 		st.State = MirrorInterrupted
+	} else if slices.ContainsFunc(parts, func(r Answer[*insight.Mirror]) bool { return r.Broker.ID != codec.MasterID }) {
+		st.Advice = "A replica group of this cluster has no master. The mirror goes on when it has one."
 	} else if st.Advice = mirrorAdvice[st.State]; st.State == MirrorFinished && warned {
 		st.Advice = "The mirror has no more to copy, but the source may have more. Read the warnings before you switch it off."
 	}
 	if st.State == MirrorDraining || st.State == MirrorFinished {
 		st.Waiting = &waiting
 	}
-	return st, nil
+	return st
 }
 
 // warnOfParts passes on the brokers' warnings, and names the source's brokers that none of them copies. It reports whether

@@ -24,6 +24,11 @@ func TestMirror(t *testing.T) {
 	s.ok(create+"secret --topics orders,nothing* --dry-run", "mirror 1 topic from broker-a +planned", "matches nothing")
 	require.NotContains(t, s.ok("mirror list"), "move")
 
+	source.ok("group create billing")
+	s.ok(create + "secret --topics orders --groups billing --pop-hold 0s")
+	require.NotContains(t, s.ok("mirror promote move --dry-run", "stop its producers yourself"), "write permission")
+	s.ok("mirror delete move --yes")
+
 	s.input = "secret\n"
 	s.ok(create+"-", "mirror 2 topics")
 	s.await("message list audit", sent.ID)
