@@ -156,7 +156,9 @@ func (node *Node) askToFollow(ctx context.Context, offered bool, readers string)
 		req.Body = node.o.State.Image()
 	}
 	answer, err := c.Do(ctx, addr, req)
-	if node.isOlderMember(ctx, addr, err) {
+	if older := node.isOlderMember(ctx, addr, err); addr != node.master() { // the next master may be of another kind
+		return h, errNoMaster
+	} else if older {
 		node.link.conn.Store(conn)
 		node.link.kind.Store(int32(polledMaster))
 		node.link.ignoresReaders.Store(true)
