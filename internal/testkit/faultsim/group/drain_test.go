@@ -3,12 +3,14 @@ package group
 import (
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/require"
 )
 
 // The command stays with the broker that was the master at its start, and a slave passes changes of a topic on.
 func TestDrainAtAFormerMasterHidesNoMessage(t *testing.T) {
 	t.Parallel()
-	f := func(name string, lateBy time.Duration) {
+	f := func(name string, lateBy time.Duration, refusal string) {
 		t.Run(name, func(t *testing.T) {
 			singleRun(t, majority+syncFlush+registers, func(r *rig, old *machine) {
 				defer r.startNameServer().end(false)
@@ -28,16 +30,20 @@ func TestDrainAtAFormerMasterHidesNoMessage(t *testing.T) {
 				r.awaitSync()
 				elapse(time.Until(graceEnds) - time.Second)
 				r.net.add(linkFault{from: master, to: old, port: replicationPort, delay: lateBy})
-				r.must(master, r.newMessage(plain, topic, 1).request()) // of a producer with an old route
-				if err := <-done; err == nil {
-					r.failf("skip: the queue is removed with an unread message")
+				if refusal == "" {
+					require.NoError(t, <-done)
+					r.expectRefusal(master, pull(consumers, slot{topic, 1, 1}), "readQueueNums:[1]")
+					return
 				}
+				r.must(master, r.newMessage(plain, topic, 1).request()) // of a producer with an old route
+				require.ErrorContains(t, <-done, refusal)
 				if answer := r.observer.callAt(master, pull(consumers, slot{topic, 1, 1})); len(r.deliveries(answer)) != 1 {
 					r.failf("skip: a pull of the late message gets %s", outcome(answer))
 				}
 			})
 		})
 	}
-	f("in sync", 0)
-	f("late", 10*time.Second)
+	f("drained", 0, "")
+	f("in sync", 0, "1 unread message")
+	f("late", 10*time.Second, "has not caught up with its master")
 }
