@@ -49,7 +49,7 @@ func (q *Pull) commitStart() bool {
 	}
 	id, at := q.position()
 	begins, atEnd := starts.BeginsGroup(group, topic, id, at)
-	if !begins || !atEnd && q.inEarlierSegment() || !q.findsNoOffset() || h.QueueOffset > o.Store.MaxOffset(topic, h.QueueID) {
+	if !begins || !atEnd && q.inEarlierSegment() || !q.findsNoOffset() || h.QueueOffset > o.Store.NextOffset(topic, h.QueueID) {
 		return true
 	}
 	if !q.MayWait && o.MayOwe(group, topic) {
@@ -81,7 +81,7 @@ func (q *Pull) resumeStart() (outcome pullOutcome, done bool) {
 	if starts := q.starts(); starts != nil && starts.Pulled(group, topic, id) {
 		return outcome, false
 	}
-	if o.MayOwe(group, topic) && h.QueueOffset <= o.Store.MaxOffset(topic, h.QueueID) {
+	if o.MayOwe(group, topic) && h.QueueOffset <= o.Store.NextOffset(topic, h.QueueID) { // the end may be an old master's
 		if !q.MayWait {
 			return pullWouldWait, true
 		} else if from, owed := q.owedEarlier(); owed {

@@ -242,7 +242,7 @@ func (svc *Service) readersOf(name string) []insight.Reader {
 // is older than they are, so they would not take it for new.
 func (svc *Service) awaitInHidden(name string, ids []int32) {
 	t, since := svc.o.Topics.Get(name), svc.o.Clock.Millis()
-	used := slices.DeleteFunc(slices.Clone(ids), func(id int32) bool { return svc.o.Store.MaxOffset(name, id) == 0 })
+	used := slices.DeleteFunc(slices.Clone(ids), func(id int32) bool { return svc.o.Store.NextOffset(name, id) == 0 })
 	if len(used) == 0 || t == nil || !svc.isOrdinary(name) || svc.o.Statics.Get(name) != nil {
 		return
 	} else if used[0] < t.Config.WriteQueueNums { // any of its messages may have come after a group began

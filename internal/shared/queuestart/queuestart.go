@@ -32,8 +32,12 @@ func IsNew(st Entries, topic string, id int32, at codec.QueueOffset, joined, log
 	return joined == 0 || joined < logStart
 }
 
-// StoredBy is StoreTimeOf, but gives a message that an archive cannot serve now the time at which the log begins.
+// StoredBy is StoreTimeOf, but gives a message that an archive cannot serve now the time at which the log begins, and one
+// that a new master does not show yet the time at which the log ends. It may wait for the disk.
 func StoredBy(st *store.MessageStore, topic string, id int32, at codec.QueueOffset) int64 {
+	if at >= st.MaxOffset(topic, id) && at < st.NextOffset(topic, id) {
+		return st.LastStoreTime()
+	}
 	millis := st.StoreTimeOf(topic, id, at)
 	if millis < 0 && at >= st.MinOffset(topic, id) && at < st.MaxOffset(topic, id) {
 		return st.StoreTimeAfter(0)

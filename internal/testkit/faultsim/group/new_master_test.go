@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"skylark/codec"
+	"skylark/codec/body"
 )
 
 func TestHandoverFailsNoRequestOfAConsumer(t *testing.T) {
@@ -113,4 +114,82 @@ func TestFirstBroadcasterGetsTheBacklogAtAMasterWhoseLogIsUnconfirmed(t *testing
 	}
 	f("it pulls at once", 2, true)
 	f("the whole backlog is unconfirmed", 0, false)
+}
+
+// The consumer has the end of the queue from the old master, and the new one does not show the last message yet.
+func TestFirstPullBehindAnUnconfirmedMessageIsLedBack(t *testing.T) {
+	t.Parallel()
+	for _, kind := range []string{remodelledGroup, "late"} {
+		t.Run(kind, func(t *testing.T) {
+			singleRun(t, majority+syncFlush, func(r *rig, old *machine) {
+				n := newNewcomers(r, old)
+				n.send()
+				r.must(old, putGroup(remodelledGroup, 16))
+				r.must(old, commit(remodelledGroup, slot{arrivalTopic, 0, 1}))
+				elapse(recordTime)
+				c := n.add(old, kind, n.credentials())
+				if kind == remodelledGroup {
+					n.send() // its backlog
+				}
+				earlier := r.newSession(r.observerMachine, "earlier") // for a second connection, no broker notes an end
+				for _, m := range r.brokers {
+					earlier.callAt(m, c.heartbeat())
+					c.callAt(m, c.heartbeat())
+				}
+				n.send()
+				elapse(recordTime)
+				r.delayLog(old, lateLog)
+				n.send()
+				r.delayLog(old, forever)
+				c.at = offsetIn(c.callAt(old, askForEnd()))
+				if c.master = r.electUnconfirmed(old); offsetIn(r.must(c.master, askForEnd())) >= c.at {
+					r.fatalf("the new master shows the last message too early")
+				}
+				c.pull()
+				r.net.heal()
+				r.awaitService()
+				n.finish()
+			})
+		})
+	}
+}
+
+func TestGroupBeginsAHiddenQueueAtItsUnconfirmedMessage(t *testing.T) {
+	t.Parallel()
+	singleRun(t, majority+syncFlush, func(r *rig, old *machine) {
+		hiding, hidden := putTopicWith(growingTopic, 2, longReserve), slot{growingTopic, 1, 0}
+		hiding.SetInt("readQueueNums", 1)
+		r.must(old, hiding)
+		r.must(old, putGroup(stoppedPulls, 16))
+		r.delayLog(old, lateLog)
+		r.must(old, r.newMessage(plain, growingTopic, hidden.queueID).request())
+		r.delayLog(old, forever)
+		master := r.electUnconfirmed(old)
+		r.must(master, queryOffset(stoppedPulls, slot{topic: growingTopic}))
+		for _, req := range []*codec.Command{commit(stoppedPulls, slot{topic: growingTopic}),
+			putTopicWith(growingTopic, 2, longReserve)} {
+			r.observer.callAt(master, req) // it fails for lack of a slave, but its change stays
+		}
+		r.net.heal()
+		r.must(r.awaitService(), putTopicWith(growingTopic, 2, longReserve))
+		elapse(time.Minute)
+		s := r.newSession(r.observerMachine, "returning")
+		s.callAt(master, pushHeartbeat(s.name, stoppedPulls, body.Clustering, growingTopic))
+		hidden.offset = 1 // it has found no offset, and starts at the end
+		if answer := s.callAt(master, longPoll(stoppedPulls, hidden)); foundNothing(answer) || skipsTo(answer) != 0 {
+			r.failf("start skipped: a first pull at the end gets %s", outcome(answer))
+		}
+	})
+}
+
+// electUnconfirmed replaces a master by one whose log reaches its slave late.
+func (r *rig) electUnconfirmed(old *machine) *machine {
+	r.cutPower(append([]*machine{old}, r.controllers...)...)
+	for _, m := range r.others(old) {
+		r.delayLog(m, lateLog)
+	}
+	for _, m := range r.controllers {
+		m.start()
+	}
+	return r.awaitMaster()
 }
