@@ -32,6 +32,9 @@ const (
 // user, only because it has never been given them.
 const UneditedField = "skylarkUnedited"
 
+// UsersVersionField in a response to AUTH_GET_USER has the version of the replica group's users. It grows with each change.
+const UsersVersionField = "skylarkUsersVersion"
+
 // HiddenTooField in a super user's VIEW_MESSAGE_BY_ID asks for the record even if it is purged or past its retention.
 const HiddenTooField = "skylarkHiddenToo"
 

@@ -2,6 +2,7 @@ package remoting
 
 import (
 	"cmp"
+	"strconv"
 
 	"skylark/broker/internal/cluster"
 	"skylark/codec"
@@ -72,16 +73,18 @@ func (p *userProcessor) delete(r *rpc.Request, h *codec.UserRequestHeader) respo
 }
 
 func (p *userProcessor) get(r *rpc.Request, h *codec.UserRequestHeader) response {
-	unedited := p.access.Unedited(h.Username)
+	version, unedited := p.access.UsersVersion(), p.access.Unedited(h.Username)
 	info, err := p.access.User(p.guard.caller(r), h.Username)
 	if info == nil && err == nil {
 		err = p.guard.o.Self.CheckTables()
 	}
 	resp := optionalJSON(info, info != nil, err)
-	if err == nil && unedited {
-		return resp.with(protocol.UneditedField, "true")
+	if err != nil {
+		return resp
+	} else if unedited {
+		resp = resp.with(protocol.UneditedField, "true")
 	}
-	return resp
+	return resp.with(protocol.UsersVersionField, strconv.FormatInt(version, 10))
 }
 
 func (p *userProcessor) list(r *rpc.Request, h *codec.ListUsersRequestHeader) response {

@@ -46,6 +46,9 @@ type user struct {
 	Attributes map[string]string `json:"attributes,omitempty"`
 }
 
+// UsersVersion returns the version of the user table, which replicas share.
+func (s *Service) UsersVersion() int64 { return s.state.Load().version }
+
 // Unedited reports whether a user is missing, or is a normal, enabled one without policies, and nobody has decided that, as
 // on a new broker.
 func (s *Service) Unedited(name string) bool {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strconv"
 	"strings"
 	"time"
 
@@ -111,8 +112,8 @@ func (c *Cluster) findUser(name string) (userCopy, weight, error) {
 		return userCopy{}, unanswered, err
 	}
 	var first userCopy
-	return askBest(c, brokers, func(via *client.Client, addr string) (userCopy, weight, error) {
-		u, w, err := c.readUser(via, addr, name)
+	return askBest(c, brokers, func(via *client.Client, broker, addr string) (userCopy, weight, error) {
+		u, w, err := c.readUser(via, broker, addr, name)
 		if err == nil && (first.user == nil || len(u.policy.Policies) > 0) {
 			first = u
 		}
@@ -120,9 +121,24 @@ func (c *Cluster) findUser(name string) (userCopy, weight, error) {
 	})
 }
 
-func (c *Cluster) readUser(via *client.Client, addr, name string) (u userCopy, _ weight, _ error) {
+// checkUsersVersion refuses the answer of a slave whose users are older than those that its replica group has shown. It
+// would undo a deletion or a revocation. A master's version may go back, as after a restore.
+func (c *Cluster) checkUsersVersion(broker, addr string, resp *codec.Command) error {
+	version, untold := strconv.ParseInt(resp.Get(protocol.UsersVersionField), 10, 64)
+	if seen, ok := c.usersVersions.Load(broker); !ok || version > seen.(int64) || c.isMaster(broker, addr) {
+		c.usersVersions.Store(broker, version)
+	} else if untold == nil && version < seen.(int64) {
+		return noMaster(broker)
+	}
+	return nil
+}
+
+func (c *Cluster) readUser(via *client.Client, broker, addr, name string) (u userCopy, _ weight, _ error) {
 	get := func(code int, header, into any) (unedited bool, err error) {
 		resp, err := via.Do(c.ctx, addr, protocol.NewRequest(code, header))
+		if err == nil && code == codec.ReqAuthGetUser {
+			err = c.checkUsersVersion(broker, addr, resp)
+		}
 		if err != nil {
 			return false, err
 		}

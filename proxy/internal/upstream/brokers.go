@@ -144,6 +144,15 @@ func (c *Cluster) ownAddr(ctx context.Context, name string) (addr string, err er
 	}
 }
 
+// isMaster reports whether addr is listed as the master of a broker name. A slave may have missed any number of changes.
+func (c *Cluster) isMaster(name, addr string) bool {
+	return (*c.brokers.Load())[c.ownName(name)].sameRole(broker{addr: addr, master: true})
+}
+
+func noMaster(name string) error {
+	return resperr.Newf(codec.RespServiceNotAvailable, "broker %s has no master, and its slave may lack recent changes", name)
+}
+
 // Home returns the sorted broker names of rocketMQClusterName. Its default stands for the only cluster, whatever its name.
 func (c *Cluster) Home(ctx context.Context) ([]string, error) {
 	cluster := c.o.Config.Proxy().RocketMQClusterName
@@ -202,10 +211,10 @@ const (
 )
 
 // askBest asks brokers in turn until an answer is final, and returns the first of the weightiest. Without a final one it
-// also returns an error if a broker is away or refuses, since that one may have the thing. A refusal counts more than a
-// failure to reach a broker.
-func askBest[V any](c *Cluster, brokers []string, ask func(via *client.Client, addr string) (V, weight, error)) (best V,
-	most weight, _ error) {
+// also returns an error if a broker is away, refuses or has no master, since that one may have the thing. A refusal counts
+// more than a failure to reach a broker.
+func askBest[V any](c *Cluster, brokers []string, ask func(via *client.Client, name, addr string) (V, weight, error)) (
+	best V, most weight, _ error) {
 	known := *c.brokers.Load()
 	var away, refused error
 	for _, name := range known.bestFirst(brokers) {
@@ -216,8 +225,10 @@ func askBest[V any](c *Cluster, brokers []string, ask func(via *client.Client, a
 		if err != nil {
 			away = err
 			continue
+		} else if !c.isMaster(name, addr) {
+			away = noMaster(name)
 		}
-		switch value, w, err := ask(c.own.For(c.ownName(name)), addr); {
+		switch value, w, err := ask(c.own.For(c.ownName(name)), name, addr); {
 		case Code(err) == codec.RespServiceNotAvailable:
 			away = err
 		case err != nil:

@@ -98,7 +98,25 @@ func (c *Cluster) loadCopy(key string) (g groupCopy, err error) {
 		!slices.Contains(c.brokers.Load().home(c.o.Config.Proxy().RocketMQClusterName), broker) {
 		g.config, err = cmp.Or(c.groupCopies.last(key).config, body.NewSubscriptionGroupConfig(name)), nil
 	}
+	if absent := Code(err) == codec.RespSubscriptionGroupNotExist; g.unheard != nil && (err == nil || absent) {
+		if cached := c.groupCopies.last(key).config; cached != nil && c.groupCopies.has(key) {
+			g.config, err = cautious(cached, cmp.Or(g.config, cached)), nil
+		} else if absent { // a consumer would start without order
+			err = noMaster(broker)
+		}
+	}
 	return g, missingIf(err, codec.RespSubscriptionGroupNotExist)
+}
+
+// cautious merges the cached copy of a group with a slave's. Either can be the older one, so the result is ordered if one of
+// them is, and makes no dead letter earlier than either.
+func cautious(cached, slaves *body.SubscriptionGroupConfig) *body.SubscriptionGroupConfig {
+	merged := *cached
+	if compareCopies(slaves, cached) < 0 {
+		merged = *slaves
+	}
+	merged.RetryMaxTimes = max(cached.RetryMaxTimes, slaves.RetryMaxTimes)
+	return &merged
 }
 
 // loadGroup counts the last copy of a broker that does not answer, until that expires.

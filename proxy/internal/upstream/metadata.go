@@ -210,7 +210,7 @@ func (c *Cluster) loadType(topic string) (topicKind, error) {
 		return topicKind{}, err
 	}
 	var absent error
-	kind, w, err := askBest(c, r.names, func(via *client.Client, addr string) (topicKind, weight, error) {
+	kind, w, err := askBest(c, r.names, func(via *client.Client, _, addr string) (topicKind, weight, error) {
 		t, err := via.TopicConfig(c.ctx, addr, topic)
 		if Code(err) == codec.RespTopicNotExist {
 			absent = err

@@ -58,7 +58,7 @@ func (c *Cluster) namespaceHas(ctx context.Context, topic string) (bool, error) 
 	case !seen:
 		return false, nil
 	}
-	_, w, err := askBest(c, brokers, func(via *client.Client, addr string) (none struct{}, _ weight, err error) {
+	_, w, err := askBest(c, brokers, func(via *client.Client, _, addr string) (none struct{}, _ weight, err error) {
 		if _, err = via.TopicConfig(ctx, addr, topic); Code(err) == codec.RespTopicNotExist {
 			return none, lacking, nil
 		}

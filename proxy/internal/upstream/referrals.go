@@ -125,7 +125,7 @@ func (c *Cluster) dialerFor(ctx context.Context, addr string) (client.Dialer, er
 // loadDialer asks a broker how it connects to its source. A name server must not be able to turn TLS off.
 func (c *Cluster) loadDialer(key string) (client.Dialer, error) {
 	source, target, _ := strings.Cut(key, " ")
-	dialer, _, err := askBest(c, []string{target}, func(via *client.Client, addr string) (client.Dialer, weight, error) {
+	dialer, _, err := askBest(c, []string{target}, func(via *client.Client, _, addr string) (client.Dialer, weight, error) {
 		var list insight.MirrorList
 		resp, err := via.Do(c.ctx, addr, codec.NewRequest(codec.ReqListMirrors))
 		if err == nil {

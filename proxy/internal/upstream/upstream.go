@@ -61,6 +61,7 @@ type Cluster struct {
 	sightings sightings
 	isolated  sync.Map // the brokers, as []string, of each topic that was found in a namespace
 
+	usersVersions     sync.Map    // the last protocol.UsersVersionField, as int64, of each broker name
 	userFailureLogged atomic.Bool // within the last failureLogInterval
 }
 

@@ -1,0 +1,105 @@
+package proxy_test
+
+import (
+	"os"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"skylark/client"
+	"skylark/codec"
+	"skylark/codec/body"
+	"skylark/proxy"
+)
+
+// leaveReplicaBehind moves the broker a to a copy of its store. The function that it returns stops that master, and starts
+// the first store as a slave, which has missed all changes in between.
+func (s *system) leaveReplicaBehind(dir, settings string) (standIn func(*proxy.Proxy)) {
+	_, err := s.direct("a").send("a", "T", "") // a slave without a log knows that it lacks the tables
+	require.NoError(s, err)
+	s.stopBroker("a")
+	next := s.TempDir()
+	require.NoError(s, os.CopyFS(next, os.DirFS(dir)))
+	s.addEmptyBroker("a", settings+" storePathRootDir="+next)
+	return func(p *proxy.Proxy) {
+		s.stopBroker("a")
+		s.addEmptyBroker("a", settings+" brokerId=1 brokerRole=SLAVE storePathRootDir="+dir)
+		s.awaitListing(p, s.addr("a"))
+	}
+}
+
+// awaitListing waits until the proxy has dealt with a listing that has the broker a at addr.
+func (s *system) awaitListing(p *proxy.Proxy, addr string) {
+	_, err := p.Cluster().Addr(s.Context(), "unknown") // has the proxy list the brokers again
+	require.ErrorContains(s, err, "know no broker")
+	require.Equal(s, addr, p.Cluster().CachedAddr("a"))
+}
+
+func TestLateSlaveTakesNoOrderAndNoAttemptsFromAGroup(t *testing.T) {
+	t.Parallel()
+	for _, create := range []string{"true", "false"} {
+		t.Run("autoCreateSubscriptionGroup="+create, func(t *testing.T) {
+			t.Parallel()
+			dir, settings := t.TempDir(), "autoCreateSubscriptionGroup="+create
+			s := newSystem(t, settings+" storePathRootDir="+dir)
+			standIn, p := s.leaveReplicaBehind(dir, settings), s.addProxy("")
+			ordered, patient := body.NewSubscriptionGroupConfig("New"), body.NewSubscriptionGroupConfig("G")
+			ordered.ConsumeMessageOrderly, patient.RetryMaxTimes = true, 99
+			check := func(want *body.SubscriptionGroupConfig) {
+				p.Cluster().ReloadGroup(t.Context(), want.GroupName) // as at a consumer's start
+				got, err := p.Cluster().Group(t.Context(), want.GroupName)
+				require.NoError(t, err)
+				require.Equal(t, want.ConsumeMessageOrderly, got.ConsumeMessageOrderly)
+				require.Equal(t, want.RetryMaxTimes, got.RetryMaxTimes)
+			}
+			for _, g := range []*body.SubscriptionGroupConfig{ordered, patient} {
+				require.NoError(t, s.admin.CreateGroup(t.Context(), s.addr("a"), g))
+				check(g)
+			}
+			standIn(p)
+			check(patient)
+			check(ordered)
+
+			patient.ConsumeMessageOrderly = true // a slave may also be ahead of the cache
+			require.NoError(t, s.admin.CreateGroup(t.Context(), s.addr("a"), patient))
+			check(patient)
+			if create == "false" { // a consumer that hears of no group starts without order
+				_, err := p.Cluster().Group(t.Context(), "Unknown")
+				require.ErrorContains(t, err, "broker a has no master")
+			}
+		})
+	}
+}
+
+func TestLateSlaveSendsNoNamespaceToTheSharedTopic(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	s := newSystem(t, "storePathRootDir="+dir)
+	standIn := s.leaveReplicaBehind(dir, "")
+	s.addBroker("b", "")
+	s.addTopic("a", "live%T", "MIXED")
+	p := s.addProxy("")
+	shadowed, err := p.Cluster().Shadowed(t.Context(), "T", "live%T")
+	require.True(t, shadowed, err)
+	standIn(p)
+	p.Cluster().ReloadTopic(t.Context(), "live%T")
+	_, err = p.Cluster().Shadowed(t.Context(), "T", "live%T")
+	require.ErrorContains(t, err, "no broker of topic live%T is available")
+}
+
+func TestLateSlaveUndoesNoChangeOfAUser(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	s := newSystem(t, enforcing+" storePathRootDir="+dir)
+	s.addAlice()
+	s.createUser("a", bob, body.UserInfo{UserType: "Super"})
+	standIn, p := s.leaveReplicaBehind(dir, enforcing), s.addProxy(enforcing)
+	changed := client.Credentials{AccessKey: bob.AccessKey, SecretKey: "changed"}
+	s.editUser("a", codec.ReqAuthDeleteUser, alice)
+	s.editUser("a", codec.ReqAuthUpdateUser, changed)
+	require.NoError(t, s.route(p, changed))
+	standIn(p)
+	require.ErrorContains(t, s.route(p, alice), "cannot read users", "deleted")
+	require.ErrorContains(t, s.route(p, bob), "UNAUTHORIZED", "the old password")
+	require.NoError(t, s.route(p, changed))
+}
