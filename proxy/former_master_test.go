@@ -71,6 +71,32 @@ func TestLateSlaveTakesNoOrderAndNoAttemptsFromAGroup(t *testing.T) {
 	}
 }
 
+// The proxy sees no time without a master, as when it has been cut off from the name servers.
+func TestGroupOfAFormerMasterDoesNotCountAtItsSuccessor(t *testing.T) {
+	t.Parallel()
+	for name, refusal := range map[string]int32{"it answers to the end": 0, "a reload has failed": codec.RespSystemBusy} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := newSystem(t, "")
+			s.stopBroker("a")
+			s.brokers["former"], s.brokers["a"] = newSystem(t, "").brokers["a"], newSystem(t, "").brokers["a"]
+			s.orderGroupAt("a")
+			former, p := s.addRefusingBroker("a", "former"), s.addProxy("")
+			isOrdered := func() bool {
+				g, err := p.Cluster().Group(t.Context(), "G")
+				require.NoError(t, err)
+				return g.ConsumeMessageOrderly
+			}
+			require.False(t, isOrdered())
+			former.code.Store(refusal)
+			p.Cluster().ReloadGroup(t.Context(), "G")
+			s.registerMaster("DefaultCluster", "a", s.addr("a"))
+			s.awaitListing(p, s.addr("a"))
+			require.True(t, isOrdered())
+		})
+	}
+}
+
 func TestLateSlaveSendsNoNamespaceToTheSharedTopic(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

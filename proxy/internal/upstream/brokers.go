@@ -97,7 +97,9 @@ func (c *Cluster) loadDirectory(string) (directory, error) {
 		c.routes.markAllStale()
 	}
 	for name, b := range next {
-		if b.inService() && !old[name].inService() { // the other brokers may have answered with defaults
+		// The other brokers may have answered with defaults, and a former master with what it had before it was replaced.
+		if b.inService() && (!old[name].inService() || !b.sameRole(old[name])) {
+			c.groupCopies.markAllStale()
 			c.groups.markAllStale()
 			c.users.markAllStale()
 			c.types.markAllStale()

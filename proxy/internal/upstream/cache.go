@@ -214,11 +214,12 @@ func (c *cache[V]) forget(key string) {
 	delete(c.entries, key)
 }
 
+// markAllStale is for a change of the source. It forgets failed reloads, so that getRecent waits for the next one.
 func (c *cache[V]) markAllStale() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for key, e := range c.entries {
-		e.stale = true
+		e.stale, e.tried = true, e.loaded
 		c.entries[key] = e
 	}
 	for _, l := range c.loads {
