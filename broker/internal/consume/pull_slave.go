@@ -14,7 +14,7 @@ func (q *Pull) toMaster() bool {
 // onSlave adjusts the response code on a slave. A consumer that finds nothing returns to the master. An offset outside
 // the queue is not corrected, because the slave may only be behind, or begin later than the master.
 func (q *Pull) onSlave(code int) int {
-	if q.cfg.Store.OffsetCheckInSlave {
+	if q.cfg.Store.OffsetCheckInSlave && !q.Mirror { // it would take the missing messages for expired
 		return code
 	}
 	switch q.res.Status {

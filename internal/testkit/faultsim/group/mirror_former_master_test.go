@@ -66,7 +66,8 @@ func TestMirrorTakesNothingFromAFormerMasterOfItsSource(t *testing.T) {
 func TestMirrorSkipsNothingThatOnlyAFormerMasterLacks(t *testing.T) {
 	t.Parallel()
 	const count = 400 // more than one log file
-	singleRun(t, majority+syncFlush+registers+"slaveReadEnable=true\nsyncFromLastFile=true\n", func(r *rig, old *machine) {
+	const settings = "slaveReadEnable=true\nsyncFromLastFile=true\noffsetCheckInSlave=true\n"
+	singleRun(t, majority+syncFlush+registers+settings, func(r *rig, old *machine) {
 		names := r.startNameServer()
 		defer names.end(false)
 		r.withTarget(majority, func(w *mirrored) {
