@@ -62,10 +62,11 @@ deploy-test: bin/skylark
 	SKYLARK='$(CURDIR)/bin/skylark' $(GO) test -vet=off -tags interop -count=1 -timeout 20m -v \
 		./test/deploy $(DEPLOYFLAGS)
 
-# Many tests mostly wait, so four packages run at once even on two cores. `make test SHORT=` adds the long forms.
+# Many tests mostly wait, so four packages run at once even on two cores. The largest can then need more than Go's
+# default of 10 minutes. `make test SHORT=` adds the long forms.
 SHORT ?= -short
 test: ## Run the quick tests; PKGS=./store picks packages
-	$(GO) test $(SHORT) -p 4 -vet=off $(GOFLAGS_ALL) $(PKGS)
+	$(GO) test $(SHORT) -p 4 -timeout 30m -vet=off $(GOFLAGS_ALL) $(PKGS)
 
 # Every suite, with fewer seeds and rounds than the simulations and `make failover` take alone. It goes on after a failure, and a
 # missing tool is one. `.ci/run test-all` installs the tools first.
