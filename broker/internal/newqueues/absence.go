@@ -67,7 +67,7 @@ func (svc *Service) OwedFrom(group, name string, id int32) (at codec.QueueOffset
 	s := stale.Subscriber{Group: group, Topic: name}
 	since, delayed := svc.o.Stale.AwaitedSince(s), svc.delayedSince(s)
 	if since == 0 { // a younger topic has no group that began during the absence
-		if since = svc.o.Stale.AwaitedSince(stale.Everyone); since != 0 && svc.firstStoreTime(name) >= since {
+		if since = svc.o.Stale.AwaitedSince(stale.Everyone); since != 0 && svc.storedFrom(name) >= since {
 			since = 0
 		}
 	}
@@ -121,7 +121,7 @@ func (svc *Service) updateAbsence(since int64) {
 
 func (svc *Service) hasMessagesBefore(millis int64) bool {
 	for name := range svc.o.Store.UnsortedTopics() {
-		if svc.isOrdinary(name) && svc.firstStoreTime(name) < millis {
+		if svc.isOrdinary(name) && svc.storedFrom(name) < millis {
 			return true
 		}
 	}

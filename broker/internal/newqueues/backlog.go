@@ -6,6 +6,7 @@ import (
 
 	"skylark/broker/internal/stale"
 	"skylark/internal/shared/insight"
+	"skylark/internal/shared/queuestart"
 )
 
 // OweBacklog records that a broadcasting consumer is owed the messages that its group has left while it was clustering, and
@@ -35,18 +36,10 @@ func (svc *Service) OweBacklog(r insight.Reader) bool {
 		return len(readers) > 0
 	}
 	st, owed := svc.o.Store, map[stale.Reader]int64{}
-	shown := st.DispatchedWhere()
 	for _, id := range Range(0, t.Config.ReadQueueNums) {
-		var since int64
-		switch at := max(offsets[id], st.MinOffset(r.Topic, id), 0); {
-		case at < st.MaxOffset(r.Topic, id):
-			since = st.StoreTimeOf(r.Topic, id, at)
-		case at < st.NextOffset(r.Topic, id): // a new master does not know yet that these were acknowledged
-			since = st.StoreTimeAfter(shown)
-		default:
-			continue
+		if since, ok := queuestart.StoredFrom(st, r.Topic, id, max(offsets[id], st.MinOffset(r.Topic, id), 0)); ok {
+			owed[reader(id)] = max(since, earliest, stale.Always+1) // drains ignore Always
 		}
-		owed[reader(id)] = max(since, earliest, stale.Always+1) // drains ignore Always
 	}
 	svc.o.Stale.AddIdleEach(maps.All(owed))
 	return len(owed) > 0

@@ -31,6 +31,7 @@ import (
 	"skylark/internal/clock"
 	"skylark/internal/shared/access"
 	"skylark/internal/shared/insight"
+	"skylark/internal/shared/queuestart"
 	"skylark/store"
 )
 
@@ -206,12 +207,24 @@ func (svc *Service) isOrdinary(name string) bool {
 	return !svc.o.Topics.IsSystem(name) && !codec.IsRetryTopic(name) && !codec.IsLMQ(name) && svc.o.Topics.Get(name) != nil
 }
 
-// firstStoreTime returns the time in ms of a topic's first message here: now if there is none, and 1 if it is gone.
+// firstStoreTime returns the time in ms of a topic's first message here: now if none is shown, and 1 if it is gone. It may
+// be too late, so storedFrom takes its place wherever a later time would owe consumers less.
 func (svc *Service) firstStoreTime(name string) int64 {
 	first := svc.o.Clock.Millis()
 	for _, id := range svc.o.Store.Queues(name) {
 		if svc.o.Store.MaxOffset(name, id) > 0 {
 			first = min(first, max(svc.o.Store.StoreTimeOf(name, id, 0), 1))
+		}
+	}
+	return first
+}
+
+// storedFrom returns a time in ms that none of a topic's messages here precedes.
+func (svc *Service) storedFrom(name string) int64 {
+	first := svc.o.Clock.Millis()
+	for _, id := range svc.o.Store.Queues(name) {
+		if millis, ok := queuestart.StoredFrom(svc.o.Store, name, id, 0); ok {
+			first = min(first, millis)
 		}
 	}
 	return first

@@ -60,7 +60,7 @@ func (svc *Service) ask(name string, silent map[string]error) (failure error) {
 			silent[q.BrokerName] = svc.startGroupsOf(other, name, q.ReadQueueNums)
 		}
 		if silent[q.BrokerName] == nil {
-			silent[q.BrokerName] = svc.oweBroadcastersOf(other, name, svc.firstStoreTime(name))
+			silent[q.BrokerName] = svc.oweBroadcastersOf(other, name, svc.storedFrom(name))
 		}
 		if err := silent[q.BrokerName]; err != nil {
 			failure = fmt.Errorf("%s: %w", q.BrokerName, err)

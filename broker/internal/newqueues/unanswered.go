@@ -65,7 +65,7 @@ func (svc *Service) owedToAll(name string, clustering bool) int64 {
 	// In this order, because each condition ends only when unanswered has what follows from it.
 	began, overdue := svc.uninformedSince(), svc.isOverdue(name)
 	since := svc.unanswered.Load().topics[name]
-	inherited := clustering && began != 0 && svc.firstStoreTime(name) < began
+	inherited := clustering && began != 0 && svc.storedFrom(name) < began
 	if (inherited || overdue) && svc.isNew(name) {
 		return stale.Always
 	} else if began == 0 || !svc.isOrdinary(name) || svc.o.Writable(name) != nil {
@@ -167,7 +167,7 @@ func (svc *Service) storeUnanswered(u *unanswered) {
 	}
 	for name, silent := range svc.open {
 		if silent != nil && svc.isNew(name) {
-			since = clock.Earlier(since, svc.firstStoreTime(name))
+			since = clock.Earlier(since, svc.storedFrom(name))
 		}
 	}
 	creeps := stored <= since && since-stored < newFor.Milliseconds() // as an empty topic's time does with each round

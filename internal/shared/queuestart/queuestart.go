@@ -1,4 +1,7 @@
 // Package queuestart decides where a consumer without an offset begins a queue, for pulls and pops alike.
+//
+// A master does not show the messages between MaxOffset and NextOffset, although a new one may have acknowledged ones there.
+// Their store times are unknown. StoredFrom and StoredBy bound them, so that a caller can err towards a repeat.
 package queuestart
 
 import (
@@ -32,8 +35,20 @@ func IsNew(st Entries, topic string, id int32, at codec.QueueOffset, joined, log
 	return joined == 0 || joined < logStart
 }
 
-// StoredBy is StoreTimeOf, but gives a message that an archive cannot serve now the time at which the log begins, and one
-// that a new master does not show yet the time at which the log ends. It may wait for the disk.
+// StoredFrom returns a time in ms that is no later than a message's store time, and 1 if the message is gone. ok is false if
+// the queue has not reached the offset. It may wait for the disk.
+func StoredFrom(st *store.MessageStore, topic string, id int32, at codec.QueueOffset) (millis int64, ok bool) {
+	switch shown := st.DispatchedWhere(); {
+	case at < st.MaxOffset(topic, id):
+		return max(st.StoreTimeOf(topic, id, at), 1), true
+	case at < st.NextOffset(topic, id):
+		return max(st.StoreTimeAfter(shown), 1), true
+	}
+	return 0, false
+}
+
+// StoredBy returns a time in ms that is no earlier than a message's store time, or -1 if there is no such message. One that
+// an archive cannot serve now gets the time at which the log begins. It may wait for the disk.
 func StoredBy(st *store.MessageStore, topic string, id int32, at codec.QueueOffset) int64 {
 	if at >= st.MaxOffset(topic, id) && at < st.NextOffset(topic, id) {
 		return st.LastStoreTime()

@@ -92,16 +92,13 @@ func TestFirstBroadcasterGetsTheBacklogAtAMasterWhoseLogIsUnconfirmed(t *testing
 				r.delayLog(old, lateLog) // the slaves get the next message, but not the news that it is confirmed
 				n.send()
 				r.delayLog(old, forever)
-				r.cutPower(append([]*machine{old}, r.controllers...)...)
-				elapse(time.Minute) // so the backlog is older than the consumer
-				for _, m := range r.others(old) {
-					r.delayLog(m, lateLog)
-					c.callAt(m, c.heartbeat())
-				}
-				for _, m := range r.controllers {
-					m.start()
-				}
-				if c.master = r.awaitMaster(); pullsAtOnce && c.takeQueue() {
+				c.master = r.electUnconfirmed(old, func() {
+					elapse(time.Minute) // so the backlog is older than the consumer
+					for _, m := range r.others(old) {
+						c.callAt(m, c.heartbeat())
+					}
+				})
+				if pullsAtOnce && c.takeQueue() {
 					c.pull()
 				}
 				r.net.heal()
@@ -182,9 +179,38 @@ func TestGroupBeginsAHiddenQueueAtItsUnconfirmedMessage(t *testing.T) {
 	})
 }
 
-// electUnconfirmed replaces a master by one whose log reaches its slave late.
-func (r *rig) electUnconfirmed(old *machine) *machine {
+// The old master fails while it asks the other replica group for its consumers, so the new one asks again.
+func TestBroadcasterOfAnotherBrokerBeginsATopicAtItsUnconfirmedMessage(t *testing.T) {
+	t.Parallel()
+	singleRun(t, majority+syncFlush+registers, func(r *rig, old *machine) {
+		defer r.startNameServer().end(false)
+		r.startStranger()
+		other := r.stranger.machine
+		n := &newcomers{rig: r, session: r.newSession(r.clients, "arrivals")}
+		c := n.add(old, remodelledGroup, n.credentials())
+		c.callAt(other, c.heartbeat())
+		elapse(time.Minute)
+		c.client.Drop(other.addr())
+		r.net.add(linkFault{from: old, to: other, delay: forever})
+		r.must(old, putTopicWith(arrivalTopic, 1, longReserve))
+		r.delayLog(old, lateLog)
+		n.send()
+		r.delayLog(old, forever)
+		r.electUnconfirmed(old)
+		elapse(recordTime)
+		r.net.heal()
+		r.awaitService()
+		elapse(2 * time.Minute)
+		n.finish()
+	})
+}
+
+// electUnconfirmed replaces a master by one whose log reaches its slave late. meanwhile runs while there is no master.
+func (r *rig) electUnconfirmed(old *machine, meanwhile ...func()) *machine {
 	r.cutPower(append([]*machine{old}, r.controllers...)...)
+	for _, f := range meanwhile {
+		f()
+	}
 	for _, m := range r.others(old) {
 		r.delayLog(m, lateLog)
 	}
