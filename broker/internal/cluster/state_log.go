@@ -235,7 +235,7 @@ func (node *Node) CatchUpWithMaster() bool {
 	}
 	ctx, cancel := context.WithTimeout(node.o.Registrar.Context(), catchUpTimeout)
 	defer cancel()
-	return node.applyMastersLog(ctx, "") == nil
+	return node.applyMastersLog(ctx, "") == nil && node.link.is(loggingMaster) // the answer may have shown its kind
 }
 
 // giveOwnOffsets commits on the master what consumers have done here while it was away.

@@ -6,6 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"skylark/broker/internal/servicetest"
+	"skylark/client"
 	"skylark/codec"
 	"skylark/internal/shared/insight"
 )
@@ -71,5 +72,29 @@ func TestReaderOfASlaveReachesTheMaster(t *testing.T) {
 		g.part(master)
 		g.await("the end of the link", func() bool { return !slave.Linked() })
 		require.ErrorIs(g, slave.OfferReaders(), errNotShared)
+	})
+}
+
+// The answer of such a master names no end of its log, so it proves nothing.
+func TestSlaveNeverCatchesUpWithAMasterThatWritesNoStateRecords(t *testing.T) {
+	runGroup(t, func(g *testGroup) {
+		m := g.elect(pair, pair)
+		master, slave := m[0], m[1]
+		require.True(g, slave.CatchUpWithMaster())
+
+		const java = host + ":3"
+		g.listen(java, func() client.Handler {
+			return func(_ *client.Conn, req *codec.Command) *codec.Command {
+				resp := codec.NewResponse(req, codec.RespSuccess, "")
+				peer{codec.ReqGetBrokerConfig: memberSettings}.serve(java, req, resp)
+				return resp
+			}
+		})
+		g.mu.Lock()
+		g.heirs[master.addr] = java
+		g.mu.Unlock()
+		slave.o.Registrar.GroupClient().Drop(master.addr)
+		require.False(g, slave.CatchUpWithMaster())
+		require.True(g, slave.Linked() && slave.link.is(polledMaster))
 	})
 }
