@@ -175,41 +175,37 @@ func (q *Pull) sender() resets.Client {
 	return c
 }
 
-// CheckOffsets returns an error if no client may be told a group's offset. It may wait.
-func (svc *Service) CheckOffsets() error {
-	_, err := svc.checkOffsets()
-	return err
-}
-
-// checkOffsets also reports whether the offsets are the master's. If not, only a stored one may be told: an old offset
-// repeats messages, but a consumer that hears of none skips to the end of the queue.
-func (svc *Service) checkOffsets() (current bool, err error) {
+// CheckOffsets returns an error if no client may be told a group's offset, and reports whether the offsets are the master's.
+// If not, only a stored one may be told: an old offset repeats messages, but a consumer that hears of none skips to the end
+// of the queue. It may wait.
+func (svc *Service) CheckOffsets() (current bool, err error) {
 	c, self := svc.o.Cluster, svc.o.Self
 	current = c.CatchUpWithMaster()
 	switch lacks := c.LacksState(); {
 	case lacks && c.PollsTables():
 		return false, nil
 	case lacks: // it has lost a disk or a state record, so they may be very old
-		return false, errOffsetsNotCopied
+		return false, ErrOffsetsNotCopied
 	case current || self.IsSlave() && !self.Isolated.Load() && svc.o.Config.Broker().SlaveReadEnable:
 		return current, nil
 	}
-	return false, errOffsetsNotCopied
+	return false, ErrOffsetsNotCopied
 }
 
-var errOffsetsNotCopied = refusal.New(codec.RespServiceNotAvailable,
+// ErrOffsetsNotCopied is the refusal of a replica whose offsets may be out of date.
+var ErrOffsetsNotCopied = refusal.New(codec.RespServiceNotAvailable,
 	"this replica has not copied the consumer offsets yet; ask the master")
 
 // QueryOffset returns the offset at which a group continues in a queue. It may wait.
 func (svc *Service) QueryOffset(h *codec.QueryConsumerOffsetRequestHeader) (codec.QueueOffset, error) {
-	current, err := svc.checkOffsets()
+	current, err := svc.CheckOffsets()
 	if err != nil {
 		return 0, err
 	}
 	if at, ok := svc.o.Offsets.Query(h.ConsumerGroup, h.Topic, h.QueueID); ok {
 		return at, nil
 	} else if !current {
-		return 0, errOffsetsNotCopied
+		return 0, ErrOffsetsNotCopied
 	}
 	if err := svc.o.Self.CheckTables(); err != nil {
 		return 0, err

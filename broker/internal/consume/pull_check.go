@@ -53,7 +53,7 @@ func (q *Pull) check() (ok bool, outcome pullOutcome) {
 	if q.requested == -1 && svc.o.Self.IsSlave() { // it stands for an offset query, see serve
 		if !q.MayWait {
 			return false, pullWouldWait
-		} else if err := svc.CheckOffsets(); err != nil {
+		} else if _, err := svc.CheckOffsets(); err != nil {
 			return q.refuseWith(err)
 		}
 	}

@@ -2,6 +2,7 @@ package remoting
 
 import (
 	"cmp"
+	"errors"
 	"strconv"
 
 	"skylark/broker/internal/admit"
@@ -127,10 +128,14 @@ func (p *consumerProcessor) offset(r *rpc.Request, h *codec.QueryConsumerOffsetR
 		return at, err
 	}
 	if resp, ok := p.static.serve(r, &h.TopicHeader, h.Topic, h.QueueID, func(q *statictopic.Queue) response {
-		if err := p.consume.CheckOffsets(); err != nil {
+		current, err := p.consume.CheckOffsets()
+		if err != nil {
 			return result(err)
 		}
 		at, err := p.static.ConsumerOffset(q, *h, query)
+		if !current && errors.Is(err, static.ErrNoOffset) {
+			err = consume.ErrOffsetsNotCopied
+		}
 		if err == nil && p.static.IsLocal(q.Head) {
 			p.consume.NoteResume(c, h.ConsumerGroup, h.Topic, q.Head.QueueID)
 			p.consume.NoteLogicalOffset(h.ConsumerGroup, q, at)

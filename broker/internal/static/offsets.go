@@ -105,8 +105,11 @@ func (svc *Service) ConsumerOffset(q *statictopic.Queue, h codec.QueryConsumerOf
 		at, err := local(&h)
 		return s.Logical(at), err
 	}
-	return 0, refusal.New(codec.RespQueryNotFound, "the group has no offset in this queue")
+	return 0, ErrNoOffset
 }
+
+// ErrNoOffset is the result of ConsumerOffset if the first segment is on another broker, and no segment has an offset.
+var ErrNoOffset = refusal.New(codec.RespQueryNotFound, "the group has no offset in this queue")
 
 // leftBefore is unfinished for a group that has begun the segment i. That counts as the end of the earlier ones, unless its
 // pops have gone ahead.

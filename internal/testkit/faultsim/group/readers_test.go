@@ -131,8 +131,8 @@ func TestNewMasterGivesRunningReadersTimeToConnect(t *testing.T) {
 }
 
 func shrinkWithAbsentee(t *testing.T, history func(r *rig, master *machine)) {
-	const slavesServe = "slaveReadEnable=true\nautoCreateSubscriptionGroup=true\n"
-	singleRun(t, majority+syncFlush+guarded+registers+expiring+slavesServe, func(r *rig, master *machine) {
+	const createsGroups = "autoCreateSubscriptionGroup=true\n"
+	singleRun(t, majority+syncFlush+guarded+registers+expiring+slavesServe+createsGroups, func(r *rig, master *machine) {
 		defer r.startNameServer().end(false)
 		r.must(master, putTopic(topic, 2))
 		r.must(master, putGroup(absentee.Group, 16))

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"skylark/codec"
+	"skylark/codec/body"
 )
 
 // A pull consumer keeps its offset through a failover. So it must not be told one that rests on unconfirmed records.
@@ -60,9 +61,11 @@ func TestLateSlaveTellsTheOffsetsThatTheMasterHasConfirmed(t *testing.T) {
 	})
 }
 
+// slavesServe lets consumers pull from slaves.
+const slavesServe = "slaveReadEnable=true\n"
+
 func TestReplicaWithoutAMasterTellsOffsetsOnlyToThoseWhoCanPullThere(t *testing.T) {
 	t.Parallel()
-	const slavesServe = "slaveReadEnable=true\n"
 	f := func(name, settings string, restart, tellsStored bool) {
 		t.Run(name, func(t *testing.T) {
 			singleRun(t, majority+syncFlush+settings, func(r *rig, master *machine) {
@@ -93,4 +96,46 @@ func TestReplicaWithoutAMasterTellsOffsetsOnlyToThoseWhoCanPullThere(t *testing.
 	f("slave", "", false, false)
 	f("slave that serves pulls", slavesServe, false, true)
 	f("restarted without a role", slavesServe, true, false)
+}
+
+// The queue has moved here from another broker, which truly has no offset of the group.
+func TestSlaveWithoutAMasterDeniesNoOffsetInAStaticQueue(t *testing.T) {
+	t.Parallel()
+	singleRun(t, majority+syncFlush+registers+slavesServe, func(r *rig, master *machine) {
+		defer r.startNameServer().end(false)
+		r.startStranger()
+		const name, movedAt = "static", 10_000
+		segments := []body.LogicQueueMappingItem{{BrokerName: "broker-b", EndOffset: -1},
+			{Gen: 1, BrokerName: brokerName, LogicOffset: movedAt, EndOffset: -1}}
+		for _, host := range []struct {
+			*machine
+			name string
+		}{{r.stranger.machine, "broker-b"}, {master, brokerName}} {
+			create := putTopic(name, 1)
+			create.Code, create.Body = codec.ReqUpdateAndCreateStaticTopic, sure(body.Encode(&body.TopicQueueMappingDetail{
+				TopicQueueMappingInfo: body.TopicQueueMappingInfo{Topic: name, Scope: codec.MetadataScopeGlobal,
+					BrokerName: host.name, Epoch: 1, TotalQueues: 1},
+				HostedQueues: map[int32][]body.LogicQueueMappingItem{0: segments}}))
+			r.must(host.machine, create)
+		}
+		r.must(master, putGroup("late", 2))
+		elapse(time.Minute)
+		for range 2 {
+			r.must(master, r.newMessage(plain, name, 0).request())
+		}
+		query := queryOffset("late", slot{topic: name})
+		query.Set("setZeroIfNotFound", "false")
+		slave := r.others(master)[0]
+		if answer := r.observer.callAt(slave, query.Clone()); answer == nil || answer.Code != codec.RespQueryNotFound {
+			r.fatalf("before the first commit, the slave answers %s", outcome(answer))
+		}
+		r.net.add(linkFault{from: master, to: slave, port: replicationPort, delay: time.Hour})
+		r.must(master, commit("late", slot{name, 0, movedAt + 1}))
+		r.cutPower(append(r.others(slave), r.controllers...)...)
+		elapse(2 * time.Second)
+		if answer := r.observer.callFor(10*time.Second, slave, query); answer == nil ||
+			answer.Code != codec.RespServiceNotAvailable {
+			r.failf("offset undone: for a commit that it has missed, the slave answers %s", outcome(answer))
+		}
+	})
 }
