@@ -164,6 +164,7 @@ func (svc *Service) announce(changed []*topic.Topic) {
 	for _, t := range changed {
 		all[t.Name] = true
 	}
+	svc.o.NewQueues.Changing(changed)
 	svc.o.Hold.WakeTopics(all)
 	svc.o.Cluster.PushTopics(svc.o.Durable.Replicated()) // before producers find the route
 	svc.o.RegisterTopics(changed)

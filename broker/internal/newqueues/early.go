@@ -11,16 +11,16 @@ import (
 )
 
 // A broadcasting consumer whose topic is in no route sends its heartbeats only to the brokers of its other topics. Those
-// lack the topic, so no question about it reaches them. They are asked when a topic comes here, and after an absence.
+// lack the topic, so no question about it reaches them. They are asked with each question about a topic, and after an absence.
 // Likewise, only the brokers of a deleted topic know its stopped groups, and it may be made again elsewhere.
 
 // openEarly has a broker asked for such consumers, which are owed the messages from a time in ms on at most.
 func (p *peer) openEarly(since int64) { p.early = min(cmp.Or(p.early, since), since) }
 
 // askForEarly leaves a broker that has failed to the next tick, since it would delay each new topic.
-func (svc *Service) askForEarly(topicCame, periodic bool) (failure error) {
+func (svc *Service) askForEarly(aboutTopic, periodic bool) (failure error) {
 	for name, p := range svc.peers {
-		if topicCame && p.up && p.data.Cluster == svc.o.Config.Broker().BrokerClusterName {
+		if aboutTopic && p.up && p.data.Cluster == svc.o.Config.Broker().BrokerClusterName {
 			p.openEarly(svc.o.Clock.Millis() - newFor.Milliseconds())
 		}
 		if p.early == 0 || !p.up || p.silent && !periodic {

@@ -141,6 +141,9 @@ func (svc *Service) askedFrom(topicCame, returned bool) (since int64) {
 	if returned && svc.absence != nil {
 		since = clock.Earlier(since, svc.absence.since)
 	}
+	if returned && svc.began.Load() != 0 { // the last master may have failed before it knew who would miss its questions
+		since = clock.Earlier(since, svc.o.Stale.UnansweredSince())
+	}
 	return since
 }
 

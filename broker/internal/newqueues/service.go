@@ -75,7 +75,7 @@ type Service struct {
 	began atomic.Int64
 
 	mu          sync.Mutex
-	changed     map[string]bool  // since the last round
+	changed     map[string]bool  // since the last round; false until the name servers have been told
 	came        map[string]int64 // when each topic was first changed since its last answered question, in ms
 	absentSince int64            // ms, if Returned was called since the last round
 
@@ -99,17 +99,48 @@ func New(o Options) *Service {
 	return svc
 }
 
-// Changed is told of topics that were created or changed. It does not wait.
+// Changing is told of topics that were created or changed, before the replicas and the name servers are. So the next master
+// knows of the open question before any producer finds the queues. It does not wait.
+func (svc *Service) Changing(topics []*topic.Topic) { svc.noteChange(topics, false) }
+
+// Changed follows Changing when the name servers have been told. Only then is the question put, because a group may begin
+// and stop on another broker until the routes have the new queues. It does not wait.
 func (svc *Service) Changed(topics []*topic.Topic) {
+	svc.noteChange(topics, true)
+	chans.Notify(svc.wake)
+}
+
+func (svc *Service) noteChange(topics []*topic.Topic, registered bool) {
 	svc.mu.Lock()
 	defer svc.mu.Unlock()
+	now, asks := svc.o.Clock.Millis(), !svc.o.Self.IsSlave() && len(svc.o.Registrar.Servers()) > 0
 	for _, t := range topics {
-		svc.changed[t.Name] = true
+		if !svc.isOrdinary(t.Name) {
+			continue
+		}
+		svc.changed[t.Name] = svc.changed[t.Name] || registered
 		if _, open := svc.came[t.Name]; !open {
-			svc.came[t.Name] = svc.o.Clock.Millis()
+			svc.came[t.Name] = now
+		}
+		if asks && svc.o.Stale.UnansweredSince() == 0 {
+			svc.o.Stale.SetUnanswered(now)
 		}
 	}
-	chans.Notify(svc.wake)
+}
+
+// takeChanges returns the topics whose questions are due, and the argument of Returned.
+func (svc *Service) takeChanges() (changed map[string]bool, absentSince int64) {
+	svc.mu.Lock()
+	defer svc.mu.Unlock()
+	changed, svc.changed = svc.changed, map[string]bool{}
+	for name, registered := range changed {
+		if !registered {
+			svc.changed[name] = false
+			delete(changed, name)
+		}
+	}
+	absentSince, svc.absentSince = svc.absentSince, 0
+	return changed, absentSince
 }
 
 // Run works until the broker stops.
@@ -139,11 +170,7 @@ func (svc *Service) Run() {
 }
 
 func (svc *Service) round(periodic bool) {
-	svc.mu.Lock()
-	changed, absentSince := svc.changed, svc.absentSince
-	svc.changed, svc.absentSince = map[string]bool{}, 0
-	svc.mu.Unlock()
-	defer svc.noteOpen()
+	changed, absentSince := svc.takeChanges()
 	began := svc.began.Load()
 	if svc.o.Self.IsSlave() || svc.o.Self.CheckTables() != nil || len(svc.o.Registrar.Servers()) == 0 {
 		clear(svc.open)
@@ -153,7 +180,11 @@ func (svc *Service) round(periodic bool) {
 		svc.unanswered.Store(new(unanswered))
 		svc.began.CompareAndSwap(began, svc.o.Clock.Millis()) // name servers may be configured later
 		svc.stopAwaitingEveryone()
+		svc.noteOpen(nil)
 		return
+	}
+	if len(changed) > 0 {
+		svc.o.Stale.Save() // for a broker without replicas, which may be killed while it waits for an answer
 	}
 	if began != 0 && began != svc.listedIn { // clients with cached routes need no registration
 		absentSince = clock.Earlier(absentSince, began)
@@ -179,17 +210,18 @@ func (svc *Service) round(periodic bool) {
 			}
 		})
 	}
-	due := maps.Keys(changed) // a silent broker would otherwise delay each new topic
+	due := slices.Collect(maps.Keys(changed)) // a silent broker would otherwise delay each new topic
 	if periodic || began != 0 {
-		due = maps.Keys(svc.open)
+		due = slices.Collect(maps.Keys(svc.open))
 	}
-	failure = cmp.Or(svc.askAbout(due), failure)
-	failure = cmp.Or(failure, svc.askForEarly(len(changed) > 0, periodic))
+	failure = cmp.Or(svc.askAbout(due, periodic), failure)
 	svc.noteAsked(since)
 	if checks {
 		svc.noteUnanswered(changed, 0, nil, false)
 		chans.Notify(svc.recall)
 	}
+	svc.noteOpen(due)
+	svc.storeUnanswered(svc.unanswered.Load())
 	if failure != nil && !svc.failing && svc.o.Registrar.Context().Err() == nil {
 		svc.o.Log.Warn("the consumer groups on other brokers are not known yet; "+
 			"a group without offsets may start at the end here until they are", "error", failure)

@@ -1,11 +1,11 @@
 package newqueues
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"iter"
 	"maps"
 	"slices"
 
@@ -19,15 +19,28 @@ import (
 	"skylark/internal/shared/insight"
 )
 
-// askAbout asks the open questions about some topics.
-func (svc *Service) askAbout(topics iter.Seq[string]) (failure error) {
+// askAbout asks the open questions about some topics. A topic stays open until the brokers in its route have answered, and
+// those that lack it have answered askForEarly.
+func (svc *Service) askAbout(topics []string, periodic bool) (failure error) {
 	silent := map[string]error{}
-	for name := range topics {
+	toAll := slices.ContainsFunc(topics, func(name string) bool { return svc.open[name] == nil })
+	for _, name := range topics {
 		err := svc.ask(name, silent)
 		if err == nil {
 			delete(svc.open, name)
 		} else if failure = fmt.Errorf("topic %s: %w", name, err); errors.Is(err, registry.ErrNoRoute) {
 			break
+		}
+	}
+	failure = cmp.Or(failure, svc.askForEarly(toAll, periodic))
+	for broker, p := range svc.peers {
+		if p.early == 0 || !p.up {
+			continue
+		}
+		for _, name := range topics {
+			if only, open := svc.open[name]; (!open || only != nil) && !slices.Contains(only, broker) && svc.o.Writable(name) == nil {
+				svc.open[name] = append(only, broker)
+			}
 		}
 	}
 	return failure

@@ -76,14 +76,21 @@ func (svc *Service) owedToAll(name string, clustering bool) int64 {
 	return clock.Earlier(since, svc.o.Stale.UnansweredSince())
 }
 
-// noteOpen ends a round, and leaves in came the topics whose questions are open or yet to be put.
-func (svc *Service) noteOpen() {
+// noteOpen ends a round, and leaves in came the topics whose questions are open or yet to be put. asked has those that
+// the round has tried, so a name server that fails counts as a silent broker does.
+func (svc *Service) noteOpen(asked []string) {
 	svc.mu.Lock()
 	defer svc.mu.Unlock()
 	maps.DeleteFunc(svc.came, func(name string, came int64) bool {
 		_, open := svc.open[name]
-		return !svc.changed[name] && (!open || came != silenced)
+		_, waits := svc.changed[name]
+		return !waits && (!open || came != silenced)
 	})
+	for _, name := range asked {
+		if _, open := svc.open[name]; open {
+			svc.came[name] = silenced
+		}
+	}
 	for name, silent := range svc.open {
 		if silent != nil {
 			svc.came[name] = silenced
@@ -156,25 +163,39 @@ func (svc *Service) noteUnanswered(changed map[string]bool, since int64, remembe
 
 // storeUnanswered leaves the next master one time that covers all topics. A master that is not informed yet only adds to it.
 func (svc *Service) storeUnanswered(u *unanswered) {
-	since, stored := int64(0), svc.o.Stale.UnansweredSince()
+	var since int64
 	if began := svc.began.Load(); began != 0 {
-		if since = stored; began != svc.listedIn {
+		if since = svc.o.Stale.UnansweredSince(); began != svc.listedIn {
 			since = clock.Earlier(since, began)
 		}
 	}
 	for _, owed := range u.topics {
 		since = clock.Earlier(since, owed)
 	}
-	for name, silent := range svc.open {
-		if silent != nil && svc.isNew(name) {
+	for name := range svc.open {
+		if svc.isOverdue(name) && svc.isNew(name) {
 			since = clock.Earlier(since, svc.storedFrom(name))
 		}
 	}
-	creeps := stored <= since && since-stored < newFor.Milliseconds() // as an empty topic's time does with each round
-	if !creeps && !svc.o.Self.IsSlave() {
-		svc.o.Stale.SetUnanswered(since)
+	if svc.setUnanswered(since) {
 		svc.o.Stale.Save()
 	}
+}
+
+// setUnanswered stores a time in ms, or that of an earlier change which awaits its question. It reports whether it has done so.
+func (svc *Service) setUnanswered(since int64) bool {
+	svc.mu.Lock()
+	defer svc.mu.Unlock()
+	for _, came := range svc.came {
+		since = clock.Earlier(since, came)
+	}
+	stored := svc.o.Stale.UnansweredSince()
+	creeps := stored <= since && since-stored < newFor.Milliseconds() // as an empty topic's time does with each round
+	if creeps || svc.o.Self.IsSlave() {
+		return false
+	}
+	svc.o.Stale.SetUnanswered(since)
+	return true
 }
 
 // owedFor returns from when on, in ms, the questions that some brokers have missed concern a topic's messages, or 0.

@@ -19,6 +19,7 @@ import (
 	"skylark/internal/objstore"
 	_ "skylark/internal/testkit/testconf" // keeps the brokers from a developer's name servers
 	"skylark/internal/vfs"
+	"skylark/namesrv"
 	"skylark/reactor"
 	"skylark/reactor/mem"
 )
@@ -31,7 +32,7 @@ type machine struct {
 	rig      *rig
 	name     string
 	ip       netip.Addr
-	port     uint16 // brokerPort or controllerPort; 0 for a client
+	port     uint16 // which tells the kind of server; 0 for a client
 	observer bool   // no fault or latency reaches its links
 	disk     *vfs.MemFS
 	dark     bool // it has no power, so it does not even refuse connections; guarded by network.mu
@@ -146,10 +147,8 @@ func (m *machine) start() {
 	sure(0, vfs.MkdirAllSync(m.disk, path.Dir(bootIDPath)))
 	sure(0, vfs.WriteFileAtomic(m.disk, bootIDPath, fmt.Append(nil, m, "-", m.boots), false))
 	p.net.change(func() { m.dark = false })
-	start := p.startBroker
-	if m.port == controllerPort {
-		start = p.startController
-	}
+	start := map[uint16]func() error{brokerPort: p.startBroker, controllerPort: p.startController,
+		nameServerPort: p.startNameServer}[m.port]
 	if err := start(); err != nil {
 		m.rig.fatalf("does not start: %v: %v", m, err)
 	}
@@ -210,6 +209,16 @@ func (p *process) startController() error {
 	}
 	p.close = c.Close
 	return c.Start()
+}
+
+func (p *process) startNameServer() error {
+	ns, err := namesrv.New(namesrv.Options{Config: config.NewNamesrvSet(), FS: p.machine.disk, Clock: p, Log: p.logger(),
+		Dialer: p, NewEngine: p.newEngine})
+	if err != nil {
+		return err
+	}
+	p.close = ns.Close
+	return ns.Start()
 }
 
 // end takes the process off the network. Goroutines cannot be killed, so it shuts down unseen, on a disk

@@ -18,6 +18,7 @@ const (
 	brokerPort      = 10911
 	replicationPort = 10912
 	controllerPort  = 9878
+	nameServerPort  = 9876
 	// latency is the way of a byte over a healthy link.
 	latency = 250 * time.Microsecond
 	// forever is the delay of a cut link.

@@ -138,8 +138,8 @@ func TestFirstPullBehindAnUnconfirmedMessageIsLedBack(t *testing.T) {
 				r.delayLog(old, lateLog)
 				n.send()
 				r.delayLog(old, forever)
-				c.at = offsetIn(c.callAt(old, askForEnd()))
-				if c.master = r.electUnconfirmed(old); offsetIn(r.must(c.master, askForEnd())) >= c.at {
+				c.at = offsetIn(c.callAt(old, askForEnd(arrivalTopic)))
+				if c.master = r.electUnconfirmed(old); offsetIn(r.must(c.master, askForEnd(arrivalTopic))) >= c.at {
 					r.fatalf("the new master shows the last message too early")
 				}
 				c.pull()
@@ -186,7 +186,7 @@ func TestBroadcasterOfAnotherBrokerBeginsATopicAtItsUnconfirmedMessage(t *testin
 		defer r.startNameServer().end(false)
 		r.startStranger()
 		other := r.stranger.machine
-		n := &newcomers{rig: r, session: r.newSession(r.clients, "arrivals")}
+		n := &newcomers{rig: r, topic: arrivalTopic, session: r.newSession(r.clients, "arrivals")}
 		c := n.add(old, remodelledGroup, n.credentials())
 		c.callAt(other, c.heartbeat())
 		elapse(time.Minute)

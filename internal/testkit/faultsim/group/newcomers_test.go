@@ -27,6 +27,7 @@ const (
 type newcomers struct {
 	*rig
 	*session // sends, and grants rights
+	topic    string
 	arrivals int
 	members  []*newcomer
 }
@@ -34,10 +35,10 @@ type newcomers struct {
 // newcomer acts as a push consumer with CONSUME_FROM_LAST_OFFSET.
 type newcomer struct {
 	*session
-	group string
-	model body.MessageModel
-	due   time.Time      // it takes its queue no earlier
-	grant *codec.Command // the rights that it lacks, or nil
+	group, topic string
+	model        body.MessageModel
+	due          time.Time      // it takes its queue no earlier
+	grant        *codec.Command // the rights that it lacks, or nil
 	// conns are those of a late group's first heartbeats, until it has begun.
 	conns   map[*machine]*client.Conn
 	greeted time.Time
@@ -48,13 +49,13 @@ type newcomer struct {
 // newNewcomers has its own random numbers, so a seed's other choices do not depend on it.
 func newNewcomers(r *rig, master *machine) *newcomers {
 	r.must(master, putTopicWith(arrivalTopic, 1, longReserve))
-	return &newcomers{rig: r, session: r.newSeededSession(r.clients, "arrivals", r.credentials(), r.seed)}
+	return &newcomers{rig: r, topic: arrivalTopic, session: r.newSeededSession(r.clients, "arrivals", r.credentials(), r.seed)}
 }
 
 func (n *newcomers) add(master *machine, kind string, user client.Credentials) *newcomer {
 	name := fmt.Sprint(kind, n.arrivals)
 	c := &newcomer{session: n.newSeededSession(n.clients, name, user, n.session.rnd.Uint64()), group: name,
-		model: body.Clustering, at: -1, owed: map[string]bool{}}
+		topic: n.topic, model: body.Clustering, at: -1, owed: map[string]bool{}}
 	if kind == remodelledGroup {
 		c.group, c.model = kind, body.Broadcasting
 	}
@@ -68,7 +69,7 @@ func (n *newcomers) arrive(master *machine) {
 	n.arrivals++
 	n.master = master
 	epoch, first := n.lookUp().epoch, n.add(master, remodelledGroup, n.credentials())
-	n.must(master, commit(first.group, slot{arrivalTopic, 0, offsetIn(n.must(master, askForEnd()))}))
+	n.must(master, commit(first.group, slot{arrivalTopic, 0, offsetIn(n.must(master, askForEnd(arrivalTopic)))}))
 	if n.has(guarded) {
 		user := fmt.Sprint("denied", n.arrivals)
 		n.must(master, createUser(user, "Normal"))
@@ -101,12 +102,12 @@ func (n *newcomers) arrive(master *machine) {
 	n.send()
 }
 
-func askForEnd() *codec.Command {
-	return request(codec.ReqGetMaxOffset, &codec.GetMaxOffsetRequestHeader{Topic: arrivalTopic}, nil)
+func askForEnd(topic string) *codec.Command {
+	return request(codec.ReqGetMaxOffset, &codec.GetMaxOffsetRequestHeader{Topic: topic}, nil)
 }
 
 func (n *newcomers) send() {
-	if m := n.newMessage(plain, arrivalTopic, 0); succeeded(n.call(m.request(), "send "+m.body)) {
+	if m := n.newMessage(plain, n.topic, 0); succeeded(n.call(m.request(), "send "+m.body)) {
 		for _, c := range n.members {
 			if c.owed != nil {
 				c.owed[m.body] = true
@@ -139,9 +140,9 @@ func (n *newcomers) advance(c *newcomer) bool {
 
 func (c *newcomer) heartbeat() *codec.Command {
 	if c.model == body.Broadcasting && c.report == nil {
-		c.report = reportOf(arrivalTopic, -1)
+		c.report = reportOf(c.topic, -1)
 	}
-	return pushHeartbeat(c.name, c.group, c.model, arrivalTopic)
+	return pushHeartbeat(c.name, c.group, c.model, c.topic)
 }
 
 // takeQueue does not let the broker start a young queue at 0, which would hide a skip.
@@ -149,13 +150,13 @@ func (c *newcomer) takeQueue() bool {
 	var answer *codec.Command
 	to := c.route()
 	if c.model == body.Clustering {
-		req := queryOffset(c.group, slot{topic: arrivalTopic})
+		req := queryOffset(c.group, slot{topic: c.topic})
 		req.Set("setZeroIfNotFound", "false")
 		answer = c.call(req, "ask for the offset")
 	}
 	if c.model == body.Broadcasting || answer != nil && answer.Code == codec.RespQueryNotFound {
 		c.master = to // the lack of an offset is no failure
-		answer = c.call(askForEnd(), "ask for the end")
+		answer = c.call(askForEnd(c.topic), "ask for the end")
 	}
 	if succeeded(answer) {
 		c.at = offsetIn(answer)
@@ -168,7 +169,7 @@ func (c *newcomer) pull() (atEnd bool) {
 	if c.conns != nil {
 		before = c.lookUp()
 	}
-	to, from := c.route(), slot{arrivalTopic, 0, c.at}
+	to, from := c.route(), slot{c.topic, 0, c.at}
 	answer := c.call(longPoll(c.group, from), fmt.Sprint("pull ", from))
 	got := c.rig.deliveries(answer)
 	switch { // a late group is owed nothing unless it begins at a master that has had it as a member all the time
