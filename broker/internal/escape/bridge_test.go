@@ -1,11 +1,13 @@
 package escape
 
 import (
+	"errors"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"skylark/broker/internal/servicetest"
+	"skylark/broker/pop"
 	"skylark/client"
 	"skylark/codec"
 )
@@ -70,5 +72,34 @@ func TestCopyThatTimesOutDoesNotCountAsSent(t *testing.T) {
 			err := New(Options{Config: e.Config, Clock: e.Clock, Registrar: r}).SendDue(&codec.Message{Topic: "T", Body: []byte("m")})
 			require.Equal(t, sent, err == nil, "code %d: %v", code, err)
 		})
+	}
+}
+
+// A slave may begin later than its master, or have lost a record. Routes list an acting master under the master's id.
+func TestPoppedMessageIsGoneOnlyIfAMasterSaysSo(t *testing.T) {
+	for _, code := range []int{codec.RespPullOffsetMoved, codec.RespSuccess} {
+		for status, gone := range map[string]bool{`{"master":true}`: true, `{"master":false}`: false, "": false} {
+			servicetest.Run(t, "namesrvAddr=ns:1", func(t *testing.T, e *servicetest.Env) {
+				e.Store.Append(&codec.Message{Topic: "T", Body: []byte("popped")})
+				later, err := e.Store.ReadRecord(e.Store.Append(&codec.Message{Topic: "T", Body: []byte("m")}).PhyOffset, nil)
+				require.NoError(t, err)
+				r := e.Registrar(func(addr string, req, resp *codec.Command) {
+					switch {
+					case addr == "ns:1":
+						resp.Body = []byte(route)
+					case req.Code == codec.ReqPullMessage:
+						resp.Code, resp.Body = code, later
+						codec.EncodeHeader(resp, &codec.PullMessageResponseHeader{NextBeginOffset: 2, MinOffset: 1, MaxOffset: 2})
+					case status == "":
+						resp.Code = codec.RespSystemBusy
+					default:
+						resp.Body = []byte(status)
+					}
+				})
+				_, err = New(Options{Config: e.Config, Clock: e.Clock, Registrar: r}).FetchPopped("b", "T", 0, 0)
+				require.Error(t, err)
+				require.Equal(t, gone, errors.Is(err, pop.ErrGone), "code %d, status %s: %v", code, status, err)
+			})
+		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"skylark/broker/pop"
 	"skylark/client"
 	"skylark/codec"
+	"skylark/codec/body"
 )
 
 // peerCache caches which brokers take this broker's POP records, and which could not be reached.
@@ -135,13 +136,14 @@ func (br *Bridge) pullPopped(brokerName, topicName string, queueID int32, at cod
 	}
 	ctx, cancel := context.WithTimeout(br.o.Registrar.Context(), callTimeout)
 	defer cancel()
-	r, err := br.o.Registrar.Client().For(brokerName).Pull(ctx, addr, client.PullRequest{Group: codec.ReviveGroup,
-		Topic: topicName, QueueID: queueID, QueueOffset: at, MaxMsgNums: 1})
+	via := br.o.Registrar.Client().For(brokerName)
+	r, err := via.Pull(ctx, addr, client.PullRequest{Group: codec.ReviveGroup, Topic: topicName, QueueID: queueID,
+		QueueOffset: at, MaxMsgNums: 1})
 	switch {
 	case err != nil:
 		return nil, false, err
 	case r.Code == codec.RespPullOffsetMoved && r.NextBeginOffset > at:
-		return nil, true, pop.ErrGone
+		return nil, true, goneIfMaster(ctx, via, addr)
 	case r.Code != codec.RespSuccess || len(r.Body) == 0:
 		return nil, true, fmt.Errorf("broker: %s does not give message %d of %s/%d: %s", brokerName, at, topicName, queueID,
 			codec.ResponseCodeName(r.Code))
@@ -151,7 +153,24 @@ func (br *Bridge) pullPopped(brokerName, topicName string, queueID int32, at cod
 		return nil, true, fmt.Errorf("broker: message of %s: %w", brokerName, err)
 	}
 	if rec.OffsetIn(topicName) != at {
-		return nil, true, pop.ErrGone
+		return nil, true, goneIfMaster(ctx, via, addr)
 	}
 	return r.Body[:rec.TotalSize], true, nil
+}
+
+// goneIfMaster returns the error for a message that the broker at addr lacks. A slave may begin later than its master, or
+// have lost the record. The broker is asked for its role, because routes list an acting master as the master.
+func goneIfMaster(ctx context.Context, via *client.Client, addr string) error {
+	var status body.HARuntimeInfo
+	resp, err := via.Do(ctx, addr, codec.NewRequest(codec.ReqGetBrokerHAStatus))
+	if err == nil {
+		err = body.Decode(resp.Body, &status)
+	}
+	switch {
+	case err != nil:
+		return fmt.Errorf("broker: %s lacks the message, and does not tell whether it is a master: %w", addr, err)
+	case !status.Master:
+		return fmt.Errorf("broker: the slave %s lacks the message, which its master may still have", addr)
+	}
+	return pop.ErrGone
 }
