@@ -113,6 +113,31 @@ func TestLateSlaveSendsNoNamespaceToTheSharedTopic(t *testing.T) {
 	require.ErrorContains(t, err, "no broker of topic live%T is available")
 }
 
+func TestNewProxySendsNoNamespaceToTheSharedTopic(t *testing.T) {
+	t.Parallel()
+	for _, state := range []string{"late slave", "down"} {
+		t.Run(state, func(t *testing.T) {
+			t.Parallel()
+			dir := t.TempDir()
+			s := newSystem(t, "storePathRootDir="+dir)
+			standIn := s.leaveReplicaBehind(dir, "")
+			s.addBroker("b", "")
+			s.addTopic("a", "live%T", "MIXED")
+			if state == "down" {
+				s.stopBroker("a")
+			} else {
+				standIn(s.addProxy(""))
+			}
+			c := s.addProxy("").Cluster()
+			_, err := c.Shadowed(t.Context(), "T", "live%T")
+			require.ErrorContains(t, err, "no broker of topic live%T is available")
+			shadowed, err := c.Shadowed(t.Context(), "T", "other%T")
+			require.NoError(t, err)
+			require.False(t, shadowed)
+		})
+	}
+}
+
 func TestLateSlaveUndoesNoChangeOfAUser(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

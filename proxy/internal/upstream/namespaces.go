@@ -41,8 +41,8 @@ func (c *Cluster) loadShared(key string) (none struct{}, err error) {
 	return none, err
 }
 
-// namespaceHas reports whether a topic exists. One that has had a route is gone only if its brokers say so, because they
-// may just be down, and its messages must not go to the shared topic then.
+// namespaceHas reports whether a topic exists. One that the proxy or a name server remembers is gone only if its masters say
+// so, because they may just be down, and its messages must not go to the shared topic then.
 func (c *Cluster) namespaceHas(ctx context.Context, topic string) (bool, error) {
 	r, err := c.routes.get(ctx, topic)
 	known, seen := c.isolated.Load(topic)
@@ -56,7 +56,15 @@ func (c *Cluster) namespaceHas(ctx context.Context, topic string) (bool, error) 
 	case !errors.As(err, new(missing)):
 		return false, err
 	case !seen:
-		return false, nil
+		remembered, err := c.loadShares(topic)
+		for name, share := range remembered {
+			if share.Queues > 0 {
+				brokers = append(brokers, name)
+			}
+		}
+		if brokers == nil {
+			return false, err
+		}
 	}
 	_, w, err := askBest(c, brokers, func(via *client.Client, _, addr string) (none struct{}, _ weight, err error) {
 		if _, err = via.TopicConfig(ctx, addr, topic); Code(err) == codec.RespTopicNotExist {
