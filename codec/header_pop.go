@@ -21,7 +21,8 @@ type PopMessageRequestHeader struct {
 	OneKey *bool `ext:"skylarkOneKey"`
 	// OnePerKey asks for at most one message of each key or lite topic in an ordered response.
 	OnePerKey *bool `ext:"skylarkOnePerKey"`
-	// RetryLimit is the retryMaxTimes by which the caller makes dead letters. Its copy of the group may be out of date.
+	// RetryLimit is the retryMaxTimes by which the caller makes dead letters. Its copy of the group may be out of date,
+	// so the broker pops in order if its own copy is ordered.
 	RetryLimit *int32 `ext:"skylarkRetryLimit"`
 }
 

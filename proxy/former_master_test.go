@@ -4,11 +4,13 @@ import (
 	"os"
 	"testing"
 
+	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 	"github.com/stretchr/testify/require"
 
 	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/testkit/grpcclient"
 	"skylark/proxy"
 )
 
@@ -136,6 +138,44 @@ func TestNewProxySendsNoNamespaceToTheSharedTopic(t *testing.T) {
 			require.False(t, shadowed)
 		})
 	}
+}
+
+// The proxy's copy of the group is out of date, like one from a late slave that has been elected since.
+func TestBrokerKeepsAnOrderThatTheProxyDoesNotKnow(t *testing.T) {
+	t.Parallel()
+	s := newSystem(t, "")
+	p := s.addProxy("")
+	g, err := p.Cluster().Group(t.Context(), "G")
+	require.NoError(t, err)
+	require.False(t, g.ConsumeMessageOrderly)
+	s.orderGroupAt("a")
+	s.requireOrderAt(p, "a")
+}
+
+// Such a consumer was told at its start that the group has no order, so it handles the messages of a response in parallel.
+func TestPushConsumerGetsOneMessageOfAKeyIfOnlyTheBrokerKnowsTheOrder(t *testing.T) {
+	t.Parallel()
+	s := newSystem(t, "")
+	c := s.grpcClient(s.addProxy(""), grpcclient.Options{Topic: "T", Group: "G", Language: "JAVA"})
+	require.False(t, s.startPushConsumerOfG(c)().GetSubscription().GetFifo())
+	ordered := body.NewSubscriptionGroupConfig("G")
+	ordered.ConsumeMessageOrderly = true
+	require.NoError(t, s.admin.CreateGroup(t.Context(), s.addr("a"), ordered))
+	for range 2 {
+		_, err := s.direct("a").send("a", "T", codec.PropShardingKey+"\x01key\x02")
+		require.NoError(t, err)
+	}
+	s.awaitStored("a", 2)
+	stream, err := c.API.ReceiveMessage(c.Context(t.Context()), &pb.ReceiveMessageRequest{Group: &pb.Resource{Name: "G"},
+		MessageQueue: &pb.MessageQueue{Topic: &pb.Resource{Name: "T"}}, BatchSize: 32, AutoRenew: true})
+	require.NoError(t, err)
+	got := 0
+	for resp, err := stream.Recv(); err == nil; resp, err = stream.Recv() {
+		if resp.GetMessage() != nil {
+			got++
+		}
+	}
+	require.Equal(t, 1, got)
 }
 
 func TestLateSlaveUndoesNoChangeOfAUser(t *testing.T) {

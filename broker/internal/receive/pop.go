@@ -158,12 +158,14 @@ func (svc *Service) newPoll(h *codec.PopMessageRequestHeader, c reactor.Conn, ca
 		return nil, refusal.Newf(codec.RespInvalidParameter,
 			"group %q cannot pop: with a slash in its name it can have no topics for retries and dead letters", g.Name)
 	}
+	// Only a proxy names a retry limit. It means to follow the group's settings, but may have them from a late slave.
+	order := h.Order || h.RetryLimit != nil && g.Config.ConsumeMessageOrderly
 	q := &poll{svc: svc, conn: c, done: done, topic: t, group: g, caller: caller,
 		bytes:    consume.ParkedBytes(len(h.AttemptID)+len(h.LiteClient), len(h.Exp)),
 		deadline: popDeadline(min(born, now), h.PollTime) - now + clock.Steady(svc.o.Clock),
 		req: pop.Request{Topic: t.Name, Group: g.Name, AttemptID: h.AttemptID, QueueID: max(h.QueueID, -1),
 			MaxMsgs: int(h.MaxMsgNums), Invisible: h.InvisibleTime, FromMax: h.InitMode != codec.ConsumeInitModeMin,
-			Order: h.Order, OneKey: h.OneKey != nil && *h.OneKey, OnePerKey: h.OnePerKey != nil && *h.OnePerKey,
+			Order: order, OneKey: h.OneKey != nil && *h.OneKey, OnePerKey: h.OnePerKey != nil && *h.OnePerKey,
 			RetryLimit: h.RetryLimit}}
 	if q.lineDeadline = q.deadline; h.PollTime <= 0 {
 		q.lineDeadline += rate.ShortWaitMillis
@@ -174,7 +176,7 @@ func (svc *Service) newPoll(h *codec.PopMessageRequestHeader, c reactor.Conn, ca
 		}
 		return q, err
 	}
-	q.req.ByPriority = t.IsPriority() && !h.Order && rand.Int32N(100) < group.PriorityPercent(&g.Config)
+	q.req.ByPriority = t.IsPriority() && !order && rand.Int32N(100) < group.PriorityPercent(&g.Config)
 	sub, err := svc.o.Subscriptions.Get([]byte(h.Exp), []byte(h.ExpType))
 	if err != nil {
 		return nil, refusal.Newf(codec.RespSubscriptionParseFailed, "parse the consumer's subscription failed: %v", err)

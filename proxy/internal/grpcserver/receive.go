@@ -167,7 +167,8 @@ func (s *Server) newReceiver(c *call, req *v2.ReceiveMessageRequest) (*receiver,
 // Most take them in sequence, and wait while they retry a failed one, which would hold up other keys. Those of Go and C# go
 // on, which would break the order within its key. Their simple consumers send no attempt id.
 func (s *Server) overtakes(c *call, req *v2.ReceiveMessageRequest, g *body.SubscriptionGroupConfig) bool {
-	if cl := s.clients.find(c.key); cl != nil && req.AutoRenew && g.ConsumeMessageOrderly && cl.unordered.Load() {
+	mayBeOrdered := g.ConsumeMessageOrderly || !isLite(g) // by the broker's copy; an unordered pop ignores the result
+	if cl := s.clients.find(c.key); cl != nil && req.AutoRenew && mayBeOrdered && cl.unordered.Load() {
 		return true
 	}
 	language := c.language()
@@ -294,7 +295,7 @@ func (s *Server) screen(c *call, r *receiver, messages []outgoing) []outgoing {
 func (r *receiver) mustFollow(m, earlier *outgoing) bool {
 	key, _ := m.Property(codec.PropShardingKey)
 	other, _ := earlier.Property(codec.PropShardingKey)
-	return r.header.Order && m.receipt.sameQueue(&earlier.receipt) &&
+	return (r.header.Order || m.receipt.Orderly()) && m.receipt.sameQueue(&earlier.receipt) &&
 		(!r.byKey || r.header.LiteClient != "" || bytes.Equal(key, other))
 }
 
