@@ -173,6 +173,12 @@ func TestDrain(t *testing.T) {
 		require.NoError(t, err)
 		require.Contains(t, said, "NO SLAVE IS CONNECTED")
 	})
+	run(t, func(s *site) { // a failover during the wait
+		s.answer = func(r *rpc.Request) { s.reply(r, &body.HARuntimeInfo{Master: time.Since(s.began) < 10*time.Second}) }
+		said, err := s.do(drain)
+		require.NotContains(t, said, "NO SLAVE IS CONNECTED")
+		require.ErrorContains(t, err, masterAddr+" is no longer the master of b")
+	})
 	run(t, func(s *site) {
 		s.others = false
 		_, err := s.do(drain)

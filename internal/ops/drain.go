@@ -105,6 +105,10 @@ func (o *Handover) progress(ctx context.Context, addr string) (end, behind int64
 	if err := body.Decode(answer.Body, &info); err != nil {
 		return 0, 0, errorf("admin: %s: %w", addr, err)
 	}
+	if !info.Master { // a slave lists no slaves
+		return 0, 0, errorf("admin: %s is no longer the master of %s; repeat the command, or pass --undo to cancel the drain",
+			addr, o.Broker)
+	}
 	behind = noSlave
 	for _, c := range info.HAConnectionInfo {
 		behind = max(behind, c.Diff, 0)
