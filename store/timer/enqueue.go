@@ -22,7 +22,9 @@ func (s *TimerMessageStore) enqueue(live *Live) (more bool, err error) {
 	}
 	from := s.queueOffset // only this goroutine writes it
 	if lo := s.o.Store.MinOffset(codec.TimerTopic, 0); from < lo {
-		s.o.Log.Warn("timer messages expired before they were taken in", "queueOffset", int64(from), "min", int64(lo))
+		if s.standby == nil { // a replica's log may begin after messages that its master has delivered
+			s.logExpired(from, lo)
+		}
 		s.setQueueOffset(lo)
 		from = lo
 	}
@@ -60,6 +62,10 @@ func (s *TimerMessageStore) enqueue(live *Live) (more bool, err error) {
 		return false, err
 	}
 	return true, nil
+}
+
+func (s *TimerMessageStore) logExpired(from, lo codec.QueueOffset) {
+	s.o.Log.Warn("timer messages expired before they were taken in", "queueOffset", int64(from), "min", int64(lo))
 }
 
 // windowOpen is false while the slots that are still to be delivered reach so far back that new ones would meet them

@@ -178,10 +178,16 @@ func (s *TimerMessageStore) endStandby() {
 	if s.again.before == 0 {
 		first = s.firstSlot(s.writeTime)
 	}
+	lo := s.o.Store.MinOffset(codec.TimerTopic, 0)
+	if s.again.until < lo { // only a record shows that the master had not come to them either
+		if p, ok := s.lastProgress(); ok && p.until < lo {
+			s.logExpired(p.until, lo)
+		}
+	}
 	s.standby, s.catchUp = nil, s.o.Store.MaxOffset(codec.TimerTopic, 0)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.readTime, s.delivers = first, true
+	s.readTime, s.delivers, s.queueOffset = first, true, max(s.queueOffset, lo)
 }
 
 // passSlots empties the slots that the master has passed.

@@ -1,6 +1,7 @@
 package timer
 
 import (
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -258,4 +259,33 @@ func TestCheckpointWaitsForConfirmation(t *testing.T) {
 		require.GreaterOrEqual(t, s.Checkpoint().LastReadTimeMs, due)
 		s.stop()
 	})
+}
+
+// lateStart is a store whose timer topic begins at first.
+type lateStart struct {
+	Store
+	first codec.QueueOffset
+}
+
+func (l lateStart) MinOffset(topic string, id int32) codec.QueueOffset {
+	if topic == codec.TimerTopic {
+		return l.first
+	}
+	return l.Store.MinOffset(topic, id)
+}
+
+func TestStandbyReportsOnlyExpiredMessagesThatItsMasterHadNotTakenIn(t *testing.T) {
+	for first, reported := range map[codec.QueueOffset]bool{1: false, 2: true} {
+		synctest.Test(t, func(t *testing.T) {
+			p := newPair(t, setup{})
+			p.master.put("delivered", 2*time.Second)
+			after(10 * time.Second)
+			p.master.put("new", 30*time.Second)
+			p.counter.Store = lateStart{p.counter.Store, first}
+			p.copyLog()
+			require.NotContains(t, p.slave.log.String(), "expired")
+			p.failOver()
+			require.Equal(t, reported, strings.Contains(p.slave.log.String(), "expired"))
+		})
+	}
 }
