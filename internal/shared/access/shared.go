@@ -183,11 +183,14 @@ func (s *Service) findKey(e tablelog.Entries) string {
 	return ""
 }
 
+// errOtherKey is usual on a new replica, whose log may begin with changes. Only a snapshot brings the group's key.
+var errOtherKey = errors.New("the entries are sealed with another key")
+
 // decodeEntries returns the table of the entries. own are those of the present table, and may be nil.
 func (s *Service) decodeEntries(c entryCipher, e, own tablelog.Entries) (*snapshot, error) {
 	version, err := c.open(versionEntry, e[versionEntry])
 	if err != nil {
-		return nil, err
+		return nil, errOtherKey
 	}
 	state, present := &snapshot{accounts: map[string]*account{}}, s.state.Load()
 	if state.version, err = strconv.ParseInt(string(version), 10, 64); err != nil {
@@ -228,7 +231,10 @@ func (s *Service) takeEntries(e, own tablelog.Entries) error {
 		return nil
 	}
 	state, err := s.decodeEntries(cipherOf(secret), e, own)
-	if err != nil { // changes that come before the first snapshot may be under another key
+	if errors.Is(err, errOtherKey) {
+		s.o.Log.Info("a change of users takes effect here with the next snapshot, which brings the group's key")
+		return nil
+	} else if err != nil {
 		s.o.Log.Warn("users and policies are not copied from the master yet", "error", err)
 		return nil
 	}

@@ -1,6 +1,9 @@
 package group
 
 import (
+	"fmt"
+	"regexp"
+	"strings"
 	"testing"
 	"time"
 
@@ -107,4 +110,32 @@ func TestReplicaThatWantsOnlyTheLastFileGetsWhatStillWaits(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Its log begins after timer messages that were delivered, and with changes of users whose key comes later.
+func TestNewReplicaOfAnAgedGroupReportsNoLoss(t *testing.T) {
+	t.Parallel()
+	singleRun(t, majority+syncFlush+guarded+expiring, func(r *rig, master *machine) {
+		r.fill(master, timed, 3)
+		elapse(10 * time.Second)
+		end := r.rollLog(master)
+		for i := range 20 {
+			r.must(master, createUser(fmt.Sprint("user", i), "Normal"))
+			m := r.newMessage(plain, probeTopic, 0)
+			m.body = strings.Repeat("x", 10000)
+			r.must(master, m.request())
+			if i == 10 {
+				end = int64(r.epochs(master).MaxOffset) - logFileBytes
+			}
+		}
+		r.awaitExpiry(end, func() {})
+		r.wipeSlaves(master)
+		elapse(10 * time.Second)
+		master = r.failOver(master)
+		elapse(10 * time.Second)
+		r.must(master, request(codec.ReqAuthGetUser, &codec.UserRequestHeader{Username: "user0"}, nil))
+		r.traceMu.Lock()
+		defer r.traceMu.Unlock()
+		require.Empty(r.t, regexp.MustCompile("authentication failed|timer messages expired").FindAllString(r.trace.String(), -1))
+	})
 }
