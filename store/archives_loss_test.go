@@ -44,6 +44,7 @@ func (s archived) requireStop(values []string) {
 			res = s.get("T", res.NextOffset)
 			res.Messages.Release()
 		}
+		require.Regexp(s.t, `the archived segment \S+ is (missing|damaged)`, res.Err)
 		s.wait(5 * time.Second)
 	}
 }

@@ -199,16 +199,19 @@ func (a *Archive) readRange(ctx context.Context, s *segment, from, n int64) ([]b
 	b := make([]byte, n)
 	if n = min(n, s.stored-from); n > 0 {
 		if err := a.o.Bucket.ReadAt(ctx, s.name(), b[:n], from); err != nil {
-			if errors.Is(err, io.EOF) {
-				a.outdated.Store(true) // it has shrunk
-			}
-			if a.badSector(err) {
+			state := "unreadable"
+			switch {
+			case errors.Is(err, io.EOF): // it has shrunk
+				a.outdated.Store(true)
+				state = "damaged"
+			case a.badSector(err):
 				a.noteUnreadable(s)
-			}
-			if errors.Is(err, fs.ErrNotExist) && a.catalog.find(s) == nil {
+			case errors.Is(err, fs.ErrNotExist) && a.catalog.find(s) == nil:
 				err = fmt.Errorf("%w: %w", errReplaced, err)
+			case errors.Is(err, fs.ErrNotExist):
+				state = "missing"
 			}
-			return nil, bucketError{fmt.Errorf("store: read %s: %w", s.name(), err)}
+			return nil, bucketError{fmt.Errorf("store: the archived segment %s is %s: %w", s.name(), state, err)}
 		}
 	}
 	return b, ctx.Err()
