@@ -63,6 +63,8 @@ func (s *scene) DialContext(ctx context.Context, _, addr string) (net.Conn, erro
 			}
 		case req.Lookup(liveness.Shares) != nil && len(f) > 3:
 			resp.Set(liveness.Shares, f[3])
+		case req.Code == codec.ReqGetRouteInfoByTopic && strings.HasPrefix(req.Get("topic"), "live%"):
+			resp.Code = codec.RespTopicNotExist
 		case req.Code == codec.ReqGetRouteInfoByTopic:
 			resp.Body = []byte(`{"queueDatas":[{"brokerName":"a","perm":6,"writeQueueNums":1}]}`)
 		case state == "cut off":
@@ -141,6 +143,26 @@ func TestNameServerThatHangsDelaysOnlyOneListing(t *testing.T) {
 			s.set(ns1, "0 new 3")
 			elapse(10 * time.Second)
 			require.Equal(t, "new:1", (*s.brokers.Load())["a"].addr)
+		})
+	}
+}
+
+// A proxy asks every second whether a namespace has got a topic of its own, and the namespace's requests wait for that.
+func TestNameServersThatHangDelayNoClientOfASharedTopic(t *testing.T) {
+	for kind, state := range map[string]string{"Java's": "0 old", "Skylark's": "0 old 1 {}"} {
+		play(t, kind, func(t *testing.T, s *scene) {
+			s.set(ns1, "hangs", ns2, "vanished", ns3, state)
+			elapse(3 * time.Second)
+			for i := range 30 {
+				began := time.Now()
+				shadowed, err := s.Shadowed(t.Context(), "T", "live%T")
+				require.NoError(t, err)
+				require.False(t, shadowed)
+				if i > 0 { // the first loads the route of T
+					require.Zero(t, time.Since(began), "request %d", i)
+				}
+				elapse(170 * time.Millisecond)
+			}
 		})
 	}
 }

@@ -56,17 +56,21 @@ func (c *Cluster) watchNameServers() {
 // NameServers returns the current addresses.
 func (c *Cluster) NameServers() []string { return c.namesrv.list.Addrs() }
 
+// answering returns the name servers that answer, the best first. If those are fewer than least, it returns all.
+func (c *Cluster) answering(least int) []string {
+	if ranked := c.namesrv.ranked.Load(); ranked != nil && len(*ranked) >= least {
+		return *ranked
+	}
+	return c.NameServers()
+}
+
 // AskNameServers returns the first successful response to a query. If there is none, a refusal counts more than a failure to
 // reach a name server.
 func (c *Cluster) AskNameServers(req *codec.Command) (*codec.Command, error) {
 	if err := c.namesrv.list.Missing(); err != nil {
 		return nil, Refusal(err)
 	}
-	addrs := c.NameServers()
-	if ranked := c.namesrv.ranked.Load(); ranked != nil && len(*ranked) > 0 {
-		addrs = *ranked
-	}
-	resp, failures := hedge.First(c.ctx, addrs, func(ctx context.Context, addr string) (*codec.Command, error) {
+	resp, failures := hedge.First(c.ctx, c.answering(1), func(ctx context.Context, addr string) (*codec.Command, error) {
 		return c.own.Do(ctx, addr, req.Clone())
 	})
 	if resp != nil {

@@ -56,7 +56,7 @@ func (c *Cluster) namespaceHas(ctx context.Context, topic string) (bool, error) 
 	case !errors.As(err, new(missing)):
 		return false, err
 	case !seen:
-		remembered, err := c.loadShares(topic)
+		remembered, err := c.sharesAt(c.answering(1), topic) // requests wait for this every second
 		for name, share := range remembered {
 			if share.Queues > 0 {
 				brokers = append(brokers, name)

@@ -19,12 +19,11 @@ import (
 // shares is by broker name.
 type shares map[string]liveness.Share
 
-// loadShares waits hangTime for a second answer, and stragglerWait for each further one.
-func (c *Cluster) loadShares(topic string) (shares, error) {
-	addrs := c.NameServers()
-	if ranked := c.namesrv.ranked.Load(); ranked != nil && len(*ranked) > 1 {
-		addrs = *ranked
-	}
+// loadShares also asks the name servers that seem to hang, unless two others answer.
+func (c *Cluster) loadShares(topic string) (shares, error) { return c.sharesAt(c.answering(2), topic) }
+
+// sharesAt waits hangTime for a second answer, and stragglerWait for each further one.
+func (c *Cluster) sharesAt(addrs []string, topic string) (shares, error) {
 	answers, failures := hedge.All(c.ctx, addrs, func(ctx context.Context, addr string) (map[string]liveness.Share, error) {
 		return liveness.DecodeShares(c.own.Do(ctx, addr, liveness.SharesRequest(topic)))
 	}, hangTime, stragglerWait)
