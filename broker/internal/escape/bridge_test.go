@@ -103,3 +103,27 @@ func TestPoppedMessageIsGoneOnlyIfAMasterSaysSo(t *testing.T) {
 		}
 	}
 }
+
+// RocketMQ has no HA status with DLedger, and the broker's user may only be allowed to pull.
+func TestRouteDecidesForABrokerThatRefusesToTellItsRole(t *testing.T) {
+	for _, refusal := range []int{codec.RespSystemError, codec.RespNoPermission, codec.RespRequestCodeNotSupported} {
+		for name, gone := range map[string]bool{"b": true, "c": false, "d": false} {
+			servicetest.Run(t, "namesrvAddr=ns:1", func(t *testing.T, e *servicetest.Env) {
+				r := e.Registrar(func(addr string, req, resp *codec.Command) {
+					switch {
+					case addr == "ns:1":
+						resp.Body = []byte(route)
+					case req.Code == codec.ReqPullMessage:
+						resp.Code = codec.RespPullOffsetMoved
+						codec.EncodeHeader(resp, &codec.PullMessageResponseHeader{NextBeginOffset: 1})
+					default:
+						resp.Code = refusal
+					}
+				})
+				_, err := New(Options{Config: e.Config, Clock: e.Clock, Registrar: r}).FetchPopped(name, "T", 0, 0)
+				require.Error(t, err)
+				require.Equal(t, gone, errors.Is(err, pop.ErrGone), "%s refuses with %d: %v", name, refusal, err)
+			})
+		}
+	}
+}

@@ -137,13 +137,15 @@ func (br *Bridge) pullPopped(brokerName, topicName string, queueID int32, at cod
 	ctx, cancel := context.WithTimeout(br.o.Registrar.Context(), callTimeout)
 	defer cancel()
 	via := br.o.Registrar.Client().For(brokerName)
+	there := func(q client.Queue) bool { return q.BrokerName == brokerName }
+	writable := slices.ContainsFunc(client.WriteQueues(route), there)
 	r, err := via.Pull(ctx, addr, client.PullRequest{Group: codec.ReviveGroup, Topic: topicName, QueueID: queueID,
 		QueueOffset: at, MaxMsgNums: 1})
 	switch {
 	case err != nil:
 		return nil, false, err
 	case r.Code == codec.RespPullOffsetMoved && r.NextBeginOffset > at:
-		return nil, true, goneIfMaster(ctx, via, addr)
+		return nil, true, goneIfMaster(ctx, via, addr, writable)
 	case r.Code != codec.RespSuccess || len(r.Body) == 0:
 		return nil, true, fmt.Errorf("broker: %s does not give message %d of %s/%d: %s", brokerName, at, topicName, queueID,
 			codec.ResponseCodeName(r.Code))
@@ -153,20 +155,26 @@ func (br *Bridge) pullPopped(brokerName, topicName string, queueID int32, at cod
 		return nil, true, fmt.Errorf("broker: message of %s: %w", brokerName, err)
 	}
 	if rec.OffsetIn(topicName) != at {
-		return nil, true, goneIfMaster(ctx, via, addr)
+		return nil, true, goneIfMaster(ctx, via, addr, writable)
 	}
 	return r.Body[:rec.TotalSize], true, nil
 }
 
 // goneIfMaster returns the error for a message that the broker at addr lacks. A slave may begin later than its master, or
 // have lost the record. The broker is asked for its role, because routes list an acting master as the master.
-func goneIfMaster(ctx context.Context, via *client.Client, addr string) error {
+// They never list one as writable, which decides if the broker will not tell: RocketMQ cannot with DLedger, and this
+// broker's user may lack the right to ask.
+func goneIfMaster(ctx context.Context, via *client.Client, addr string, writable bool) error {
 	var status body.HARuntimeInfo
 	resp, err := via.Do(ctx, addr, codec.NewRequest(codec.ReqGetBrokerHAStatus))
 	if err == nil {
 		err = body.Decode(resp.Body, &status)
 	}
+	refuses := client.IsResponse(err, codec.RespSystemError) || client.IsResponse(err, codec.RespNoPermission) ||
+		client.IsResponse(err, codec.RespRequestCodeNotSupported)
 	switch {
+	case refuses && writable:
+		return pop.ErrGone
 	case err != nil:
 		return fmt.Errorf("broker: %s lacks the message, and does not tell whether it is a master: %w", addr, err)
 	case !status.Master:
