@@ -55,7 +55,7 @@ func (s *Service) popKeyed(resp *Response, q *queue, at codec.QueueOffset) {
 func (s *Service) pickKeyed(resp *Response, q *queue, next codec.QueueOffset) (offsets []codec.QueueOffset,
 	alone bool, err error) {
 	most, oneKey, set := resp.room(), resp.req.OneKey, &resp.set
-	if resp.req.OnePerKey {
+	if resp.req.OnePerKey && resp.req.Order {
 		most, oneKey = 1, true
 	} else if oneKey {
 		err = s.readAhead(resp, q)

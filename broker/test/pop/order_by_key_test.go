@@ -175,6 +175,20 @@ func TestGroupThatGivesUpItsOrderGetsWhatIsLeft(t *testing.T) {
 	})
 }
 
+// A proxy asks for one message of each key in case that the group is ordered.
+func TestUnorderedPopGetsAllHeldMessagesOfAKey(t *testing.T) {
+	withOrderByKey(t, "", func(t *testing.T, b *Instance) {
+		b.SendKeyed("a:a1", "a:a2", "a:a3", "a:a4", "b:b1")
+		first := expectOrdered(b, 1, "a1")
+		ackEach(b, expectOrdered(b, 1, "b1"))
+		ackEach(b, first)
+		got, _ := PopAnswer(t, b.Do(PopRequest("T", -1, 32, time.Hour, 0, func(h *codec.PopMessageRequestHeader) {
+			h.OneKey, h.OnePerKey = new(true), new(true)
+		})))
+		require.Equal(t, []string{"a2", "a3", "a4"}, PopTexts(got))
+	})
+}
+
 func TestOrderByKeyBeginsAnewWhereTheGroupIsMoved(t *testing.T) {
 	reset := func(to codec.QueueOffset) func(*Instance) {
 		return func(b *Instance) {
