@@ -19,6 +19,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"skylark/broker/group"
+	"skylark/broker/pop"
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/config"
@@ -267,4 +268,18 @@ func TestResponseThatFailsAtItsEndIsReleased(t *testing.T) {
 	f("complete", 0, func(func()) error { return nil })
 	f("the last write fails", 1, func(func()) error { return io.ErrClosedPipe })
 	f("the client gives up", 1, func(cancel func()) error { cancel(); return nil })
+}
+
+// The proxy has asked for no order, so only the receipts tell that the broker's copy of the group is ordered.
+func TestDamagedMessageHoldsBackItsQueueIfTheBrokerPoppedInOrder(t *testing.T) {
+	for reviveQID, passed := range map[int32]int{0: 2, codec.PopOrderReviveQueue: 1} {
+		runReceive(t, nil, func(r *receiveRig) {
+			in := func(queueID int32, damage error) outgoing {
+				held := pop.Receipt{ReviveQID: reviveQID, QueueID: queueID}
+				return outgoing{receipt: receipt{Receipt: held}, damage: damage}
+			}
+			left := r.screen(&call{}, &receiver{}, []outgoing{in(0, io.ErrUnexpectedEOF), in(0, nil), in(1, nil)})
+			require.Len(r.t, left, passed)
+		})
+	}
 }
