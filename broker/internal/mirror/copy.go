@@ -180,8 +180,10 @@ func (w *worker) step(l *link, resp *codec.Command) (err error) {
 	switch next := l.status().next; {
 	case res.MaxOffset < next && res.Code != codec.RespSuccess:
 		return lostError(res.MaxOffset, next)
-	// A slave does not move the offset on, because its log may begin later than its master's.
-	case res.MinOffset > next && res.Code != codec.RespSuccess && res.NextBeginOffset > next:
+	case res.MinOffset > next && res.Code != codec.RespSuccess:
+		if res.NextBeginOffset <= next { // a slave does not move the offset on, because its master may have the messages
+			return wording.Errorf("the source's broker lacks the offsets before %d, and may be a slave now", res.MinOffset)
+		}
 		return w.skipExpired(l, next, res.MinOffset)
 	case res.Code == codec.RespSuccess, res.Code == codec.RespPullRetryImmediately && res.NextBeginOffset > next:
 		if err := w.prove(l, res); err != nil {

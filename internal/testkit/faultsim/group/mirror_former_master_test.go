@@ -1,6 +1,7 @@
 package group
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -85,6 +86,11 @@ func TestMirrorSkipsNothingThatOnlyAFormerMasterLacks(t *testing.T) {
 			first := request(codec.ReqGetMinOffset, &codec.TopicQueueRequestHeader{Topic: topic}, nil)
 			if offsetIn(r.must(old, first)) == 0 {
 				r.fatalf("the former master has the whole queue")
+			}
+			if !slices.ContainsFunc(w.status().Topics, func(t insight.MirrorTopic) bool {
+				return t.Name == topic && len(t.Queues) == 1 && t.Queues[0].Problem != "" && !t.Queues[0].Stopped
+			}) {
+				r.failf("mirror: the queue waits, and does not say why")
 			}
 			r.net.heal()
 			elapse(2 * time.Minute)
