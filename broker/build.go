@@ -361,7 +361,7 @@ func (b *Broker) buildRemoting(h inside.Hooks) {
 	b.admit = admit.New(admit.Options{Config: b.o.Config, Self: b.self, Gate: b.cluster.Gate(), Retries: b.retries,
 		Record: b.manage.QueuedRecord, ActsAsMaster: b.receive.Engine().Acting, Standby: b.cluster.RefuseInStandby,
 		DeletedBefore: b.store.DeletedBefore, HasExpired: b.consume.HasExpired, LogStart: b.store.MinPhyOffset,
-		Stalled: func() bool { return h.PageCacheBusy() || b.store.TransientStorePoolDeficient() }})
+		Leads: b.cluster.Leads, Stalled: func() bool { return h.PageCacheBusy() || b.store.TransientStorePoolDeficient() }})
 	b.remoting = remoting.New(remoting.Options{
 		Config: b.o.Config, Log: b.log, Self: b.self, InFlight: b.inFlight, Durable: b.durable, Topics: b.topics,
 		Groups: b.groups, Offsets: b.offsets, Cold: b.cold, Clients: b.clients, Delivery: b.delivery, Produce: b.produce,

@@ -47,6 +47,8 @@ type Options struct {
 	ActsAsMaster func() bool
 	// Standby returns an error if controllers decide the role and this broker does not have the master's state.
 	Standby func() error
+	// Leads returns an error if this broker is not the master, or may have been replaced.
+	Leads func() error
 	// Stalled reports that the store takes no messages for the moment.
 	Stalled func() bool
 }
@@ -100,6 +102,18 @@ func (l *Layer) slaveServes(code int) bool {
 		return l.o.ActsAsMaster()
 	}
 	return !protocol.Is(code, protocol.MasterOnly)
+}
+
+// Mirror follows Enter for a request of another cluster's mirror. It keeps one with an old route from taking a former
+// master, which may be late or empty, for the whole source. This replica could be the last one that has its messages, so
+// the mirror may still pull, and read the list that shows whether a topic was created again.
+func (l *Layer) Mirror(code int) error {
+	if protocol.Is(code, protocol.Pull) || code == codec.ReqListMirrors || !l.o.Config.Broker().EnableControllerMode {
+		return nil
+	} else if err := l.o.Leads(); err != nil {
+		return refusal.Wrap(codec.RespServiceNotAvailable, err)
+	}
+	return nil
 }
 
 // Progress refuses a change of offsets or locks on a broker that would lose it.

@@ -61,6 +61,7 @@ type runner struct {
 	bucket            rate.Bucket
 	confirmedReferral atomic.Int64 // the version that the replicas have
 	adopted           adoptions
+	deletions         atomic.Pointer[deletions] // the last that a worker has asked for
 
 	// These belong to the goroutine that makes the surveys.
 	idle                    []*link // not given to the workers yet

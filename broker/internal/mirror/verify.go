@@ -6,11 +6,15 @@ import (
 
 	"skylark/client"
 	"skylark/codec"
+	"skylark/internal/shared/insight"
 	"skylark/internal/wording"
 )
 
 // A topic can be deleted and filled again between two pulls, and nothing in a response shows that. So a batch counts only
-// if the source is seen to have the last copy at a time when the batch was in its log.
+// if the source is seen to have the last copy at a time when the batch was in its log. Without a last copy to compare, the
+// source's list of deletions decides.
+
+var errRecreated = conflictf("the source has deleted the topic and created it again")
 
 // verify checks the last copy on each new connection, and after each failure.
 func (w *worker) verify(l *link) error {
@@ -18,8 +22,8 @@ func (w *worker) verify(l *link) error {
 	if err != nil || conn == l.verified && !l.doubted.Load() {
 		return err
 	}
-	if err := w.checkLast(conn, l); l.outdated.Load() && !isConflict(err) {
-		return conflictf("the source has deleted the topic and created it again")
+	if _, err := w.checkLast(conn, l); l.outdated.Load() && !isConflict(err) {
+		return errRecreated
 	} else if err != nil {
 		return err
 	}
@@ -32,7 +36,7 @@ func (w *worker) verify(l *link) error {
 // check covers all batches up to there.
 func (w *worker) prove(l *link, res *client.PullResult) error {
 	first, err := codec.ParseRecord(res.Body, false)
-	if err != nil || first.PhyOffset <= l.proven || l.status().last == 0 { // decode reports damage
+	if err != nil || first.PhyOffset <= l.proven || l.status().next == 0 { // decode reports damage
 		return nil
 	}
 	if res.MaxOffset > res.NextBeginOffset {
@@ -45,29 +49,62 @@ func (w *worker) prove(l *link, res *client.PullResult) error {
 			l.proven = last.PhyOffset // verify takes it back after an error
 		}
 	}
-	return w.checkLast(l.verified, l)
+	if compared, err := w.checkLast(l.verified, l); compared || err != nil {
+		return err
+	}
+	return w.checkDeletions(l, max(first.PhyOffset, l.proven))
+}
+
+// deletions are the fields Deleted and Shown of a list that has come on a connection.
+type deletions struct {
+	conn    *client.Conn
+	deleted map[string]codec.PhyOffset
+	shown   codec.PhyOffset
+}
+
+// checkDeletions fails if a Skylark source has deleted the link's topic since it was taken in. It uses a list that was made
+// when the record at an offset was in the source's log. The queues share it, because it is large.
+func (r *runner) checkDeletions(l *link, at codec.PhyOffset) error {
+	known, d := r.record().topics[l.from.topic].Deleted, r.deletions.Load()
+	if known == nil {
+		return nil
+	}
+	if d == nil || d.conn != l.verified || d.shown <= at {
+		var list insight.MirrorList
+		if err := r.src.listMirrors(r.ctx, &list); err != nil {
+			return err
+		}
+		d = &deletions{l.verified, list.Deleted, list.Shown}
+		r.deletions.Store(d)
+	}
+	if d.deleted[l.from.topic] > *known {
+		return errRecreated
+	}
+	return nil
 }
 
 // checkLast fails unless the source has the last message that was copied, or has let it expire.
-func (r *runner) checkLast(conn *client.Conn, l *link) error {
+func (r *runner) checkLast(conn *client.Conn, l *link) (compared bool, _ error) {
 	s := l.status()
 	if s.last == 0 {
-		return nil
+		return false, nil
 	}
 	res, err := r.src.pullOn(r.ctx, conn, l.from, s.next-1, 1)
 	if err != nil {
-		return err
+		return false, err
 	}
 	defer bodies.Put(res.Body)
-	switch theirs, has := identityIn(res, s.next-1); {
+	theirs, has := identityIn(res, s.next-1)
+	switch {
 	case has && theirs != s.last:
-		return conflictf("the source has replaced messages that were copied: it has another one at offset %d", s.next-1)
+		return false, conflictf("the source has replaced messages that were copied: it has another one at offset %d",
+			s.next-1)
 	case !has && res.MaxOffset < s.next:
-		return lostError(res.MaxOffset, s.next)
+		return false, lostError(res.MaxOffset, s.next)
 	case !has && res.MinOffset < s.next && res.NextBeginOffset < s.next:
-		return wording.Errorf("the source does not serve offset %d now", s.next-1)
+		return false, wording.Errorf("the source does not serve offset %d now", s.next-1)
 	}
-	return nil
+	return has, nil
 }
 
 // noteDeletions stops the queues that were begun before a Skylark source deleted their topic. checkLast cannot see that if
@@ -114,8 +151,10 @@ func (r *runner) readEnds(s *survey) error {
 		if err != nil {
 			return wording.Errorf("%v: %w", e.from, err)
 		}
-		if changed && readable && isConflict(r.checkLast(conn, e.link)) {
-			e.doubted.Store(true)
+		if changed && readable {
+			if _, err := r.checkLast(conn, e.link); isConflict(err) {
+				e.doubted.Store(true)
+			}
 		}
 		removed := !readable && !e.outdated.Load() && (end == copied || end == 0)
 		s.ends[i].end, s.ends[i].shrunk = end, !removed && (end < copied || e.doubted.Load())

@@ -58,8 +58,8 @@ func (s *Server) enter(r *rpc.Request, row *reqtable.Row) bool {
 		}
 	}
 	err := s.o.Admit.Enter(row.Code)
-	if err == nil {
-		err = s.checkMirror(r, row.Code)
+	if err == nil && !protocol.Is(row.Code, protocol.Send|protocol.Pop) && fromMirror(r) {
+		err = s.o.Admit.Mirror(row.Code)
 	}
 	if err == nil {
 		return true
@@ -79,18 +79,6 @@ func (s *Server) enter(r *rpc.Request, row *reqtable.Row) bool {
 		result(err).send(r)
 	}
 	return err == nil
-}
-
-// checkMirror keeps a mirror with an old route from taking a former master, which may be late or empty, for the whole
-// source. It may still pull, because this replica could be the last one that has those messages.
-func (s *Server) checkMirror(r *rpc.Request, code int) error {
-	if protocol.Is(code, protocol.Send|protocol.Pull|protocol.Pop) || !s.o.Config.Broker().EnableControllerMode ||
-		!fromMirror(r) {
-		return nil
-	} else if err := s.o.Cluster.Leads(); err != nil {
-		return refusal.Wrap(codec.RespServiceNotAvailable, err)
-	}
-	return nil
 }
 
 // slaveRefusal is what clients expect from a slave.

@@ -122,3 +122,49 @@ func TestResumedMirrorCopiesFromAMasterThatHasLostItsGroup(t *testing.T) {
 		})
 	})
 }
+
+// The new topic begins where the copy ends, so the last copy seems to have expired. No survey tells the queue otherwise.
+func TestMirrorAppendsNothingOfATopicThatWasCreatedAgain(t *testing.T) {
+	t.Parallel()
+	f := func(name string, around func(w *mirrored, master *machine, recreate func())) {
+		t.Run(name, func(t *testing.T) {
+			withMirror(t, func(w *mirrored) {
+				master := w.awaitMaster()
+				old := w.fill(master, plain, 3)
+				w.create()
+				elapse(longEnough)
+				around(w, master, func() {
+					w.must(master, deleteTopic(topic))
+					w.must(master, putTopic(topic, 1))
+					w.fill(master, plain, 3)
+					elapse(time.Second)
+					w.must(master, purge(topic))
+					elapse(time.Second)
+					w.fill(master, plain, 2)
+				})
+				elapse(time.Minute)
+				stopped := slices.ContainsFunc(w.status().Topics, func(t insight.MirrorTopic) bool {
+					return t.Name == topic && len(t.Queues) == 1 && t.Queues[0].Stopped
+				})
+				if got := w.copy.contents(queue); !slices.Equal(got, old) || !stopped {
+					w.failf("mirror: it has %v in place of %v, and says %+v", got, old, w.status())
+				}
+			})
+		})
+	}
+	f("resumed at a master that has lost its group", func(w *mirrored, master *machine, recreate func()) {
+		w.tell(insight.MirrorChange{Action: insight.PauseMirror})
+		recreate()
+		w.cutPower(append(w.others(master), w.controllers...)...)
+		elapse(time.Minute)
+		w.tell(insight.MirrorChange{Action: insight.ResumeMirror})
+	})
+	f("running, with pulls that are faster than the survey", func(w *mirrored, master *machine, recreate func()) {
+		w.net.ignore(codec.ReqGetAllConsumerOffset)
+		w.net.add(linkFault{from: w.copy.awaitMaster(), to: master, delay: forever},
+			linkFault{from: master, to: w.copy.awaitMaster(), delay: forever})
+		elapse(time.Minute)
+		recreate()
+		w.net.heal()
+	})
+}
