@@ -14,6 +14,8 @@
 // and then the end of every queue. Its consumer offsets count when retries and waiting messages are copied up to those
 // ends, and its progress of the waiting messages counts when everything is.
 //
+// Before all that, an elected master proves that it has no successor. Otherwise its ends would not show what is missing.
+//
 // # Waiting messages
 //
 // Delayed, timer and half messages are copied into codec.MirrorTopic, where nothing delivers them. The source does that, and

@@ -175,7 +175,11 @@ func newRequest(code int, header any, data []byte) *codec.Command {
 }
 
 func (s *source) call(ctx context.Context, code int, header any, data []byte) (*codec.Command, error) {
-	resp, err := s.client.Do(ctx, s.addr(), s.addressed(newRequest(code, header, data)))
+	return s.send(ctx, newRequest(code, header, data))
+}
+
+func (s *source) send(ctx context.Context, req *codec.Command) (*codec.Command, error) {
+	resp, err := s.client.Do(ctx, s.addr(), s.addressed(req))
 	if err != nil {
 		return nil, wording.Errorf("source %s: %w", s.spec.Broker, err)
 	}

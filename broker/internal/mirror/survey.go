@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"skylark/broker/internal/refusal"
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/config"
@@ -136,6 +137,17 @@ const shownKey = "dispatchedPhyOffset"
 // RuntimeInfo adds what the mirrors of other clusters need.
 func (svc *Service) RuntimeInfo(info map[string]string) {
 	info[shownKey] = strconv.FormatInt(int64(svc.o.Store.DispatchedWhere()), 10)
+}
+
+// ProveRole shows the mirror of another cluster that this broker had no successor when it was called: the replicas confirm
+// a new record, which they would not after an election. An empty log stays empty, so that slaves can tell a lost disk.
+func (svc *Service) ProveRole() error {
+	if !svc.o.Config.Broker().EnableControllerMode || svc.o.Store.MaxPhyOffset() == 0 {
+		return nil
+	} else if err := svc.o.Commit(); err != nil {
+		return refusal.Newf(codec.RespServiceNotAvailable, "this master cannot prove that it has not been replaced: %v", err)
+	}
+	return nil
 }
 
 // awaitSource returns when the source's queues show all that its log has now. RocketMQ counts its whole timer wheel for

@@ -6,6 +6,7 @@ import (
 	"skylark/broker/internal/mirror"
 	"skylark/codec"
 	"skylark/internal/shared/insight"
+	"skylark/internal/shared/reqtable"
 	"skylark/reactor/rpc"
 )
 
@@ -15,6 +16,20 @@ type mirrorProcessor struct{ mirrors *mirror.Service }
 const maxMirrorChangeBytes = 1 << 20
 
 func fromMirror(r *rpc.Request) bool { return r.Cmd.Lookup(insight.FromMirror) != nil }
+
+// proving makes a row serve insight.ProveRole. The worker waits.
+func proving(o *Options, row *reqtable.Row) {
+	serve := row.Handler.Serve
+	row.Handler.Serve = func(r *rpc.Request, args any) bool {
+		if r.Cmd.Lookup(insight.ProveRole) != nil {
+			if err := o.Mirrors.ProveRole(); err != nil {
+				result(err).send(r)
+				return true
+			}
+		}
+		return serve(r, args)
+	}
+}
 
 func parseMirrorChange(r *rpc.Request, c *insight.MirrorChange) bool {
 	ok := len(r.Cmd.Body) <= maxMirrorChangeBytes && json.Unmarshal(r.Cmd.Body, c) == nil

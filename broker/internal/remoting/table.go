@@ -175,7 +175,7 @@ func addQueryRows(t *reqtable.Table, p *pools, o *Options) {
 	t.Add(codec.ReqSearchMessages, p.search, reqtable.Topic, reqtable.Sub, withHeader((&searchProcessor{o.Manage}).scan))
 	t.Add(codec.ReqViewMessageByID, p.query, reqtable.Topic, reqtable.Get, withHeader(query.byOffset))
 	addShared(t, codec.ReqSearchOffsetByTimestamp, p.admin, withHeader(query.searchOffset))
-	addShared(t, codec.ReqGetMaxOffset, p.admin, withHeader(query.maxOffset))
+	proving(o, addShared(t, codec.ReqGetMaxOffset, p.admin, withHeader(query.maxOffset)))
 	addShared(t, codec.ReqGetMinOffset, p.admin, withHeader(query.minOffset))
 	addShared(t, codec.ReqGetEarliestMsgStoreTime, p.admin, withHeader(query.earliestTime))
 	t.Add(codec.ReqQueryConsumeQueue, p.admin, topicAndGroup, reqtable.Get, withHeader(query.consumeQueue))
@@ -187,7 +187,8 @@ func addQueryRows(t *reqtable.Table, p *pools, o *Options) {
 	t.Add(codec.ReqGetBrokerConsumeStats, p.admin, reqtable.Cluster, reqtable.Get, withHeader(stats.allProgress))
 	t.Add(codec.ReqViewBrokerStatsData, p.admin, reqtable.Cluster, reqtable.Get, withHeader(stats.statistic))
 	t.Add(codec.ReqGetBrokerRuntimeInfo, p.admin, reqtable.Cluster, reqtable.Get, noArgs(stats.runtimeInfo))
-	t.Add(codec.ReqGetAllConsumerOffset, p.admin, reqtable.Cluster, reqtable.Get, noArgs(polled(o, stats.allOffsets)))
+	proving(o, t.Add(codec.ReqGetAllConsumerOffset, p.admin, reqtable.Cluster, reqtable.Get,
+		noArgs(polled(o, stats.allOffsets))))
 
 	disk := &diskUseProcessor{o.Manage}
 	t.Add(codec.ReqGetTopicUsage, p.admin, reqtable.Topic, reqtable.Get, withHeader(disk.topic))

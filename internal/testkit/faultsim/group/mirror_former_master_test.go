@@ -30,7 +30,6 @@ func TestMirrorTakesNothingFromAFormerMasterOfItsSource(t *testing.T) {
 					r.await("another master", func() bool { m := r.observer.lookUp().master; return m != nil && m != old })
 					master := r.awaitService()
 					r.net.add(linkFault{from: master, to: old, port: replicationPort, delay: forever})
-					elapse(25 * time.Second) // a master that is cut off counts on its slaves for haHousekeepingInterval
 					missedFrom := time.Now().UnixMilli()
 					r.fill(master, plain, 5)
 					comeBack(r, old)
@@ -159,12 +158,58 @@ func TestMirrorAppendsNothingOfATopicThatWasCreatedAgain(t *testing.T) {
 		elapse(time.Minute)
 		w.tell(insight.MirrorChange{Action: insight.ResumeMirror})
 	})
-	f("running, with pulls that are faster than the survey", func(w *mirrored, master *machine, recreate func()) {
-		w.net.ignore(codec.ReqGetAllConsumerOffset)
+	f("running, with pulls that succeed before a survey", func(w *mirrored, master *machine, recreate func()) {
+		w.net.garble(codec.ReqGetAllConsumerOffset)
 		w.net.add(linkFault{from: w.copy.awaitMaster(), to: master, delay: forever},
 			linkFault{from: master, to: w.copy.awaitMaster(), delay: forever})
 		elapse(time.Minute)
 		recreate()
 		w.net.heal()
 	})
+}
+
+// withCaughtUpMirror runs f with a mirror that has copied 10 messages. groups are those of --groups.
+func withCaughtUpMirror(t *testing.T, groups []string, f func(w *mirrored, master, names *machine)) {
+	singleRun(t, majority+syncFlush+registers, func(r *rig, master *machine) {
+		names := r.startNameServer()
+		defer names.end(false)
+		r.withTarget(majority, func(w *mirrored) {
+			r.fill(master, plain, 10)
+			r.must(master, commit(consumers, at(4)))
+			w.tell(insight.MirrorChange{Action: insight.CreateMirror, Spec: &insight.MirrorSpec{
+				From: []string{sourceNameServer}, Broker: brokerName, Topics: []string{topic}, Groups: groups}})
+			elapse(longEnough)
+			f(w, master, names)
+		})
+	})
+}
+
+// For some seconds, a master that is cut off takes itself for the master, while its successor acknowledges messages.
+func TestMirrorCallsNothingCompleteAtAMasterThatWasJustReplaced(t *testing.T) {
+	t.Parallel()
+	for name, groups := range map[string][]string{"with all rights": nil, "as a consumer": {consumers}} {
+		t.Run(name, func(t *testing.T) {
+			withCaughtUpMirror(t, groups, func(w *mirrored, old, names *machine) {
+				for _, m := range w.others(old) { // the name server goes on listing the old master
+					w.net.add(linkFault{from: m, to: names, delay: forever})
+				}
+				w.isolate(old)
+				w.await("another master", func() bool { m := w.observer.lookUp().master; return m != nil && m != old })
+				master := w.awaitService()
+				w.fill(master, plain, 5)
+				missed := time.Now().UnixMilli()
+				for range 3 {
+					elapse(time.Second)
+					w.order(insight.MirrorChange{Action: insight.PromoteMirror})
+				}
+				elapse(time.Minute)
+				if m := w.status(); m.CompleteUntil > missed {
+					w.failf("silent difference: the mirror lacks 5 messages, and says %+v", m)
+				}
+				if succeeded(w.copy.observer.callAt(w.copy.awaitMaster(), w.newMessage(plain, topic, 0).request())) {
+					w.failf("silent difference: the topic is promoted without 5 messages")
+				}
+			})
+		})
+	}
 }

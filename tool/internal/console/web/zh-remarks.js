@@ -205,6 +205,7 @@ export default {
   "the message is illegal, maybe msg body or properties length not matched.{}": '消息无效。{}',
   " ({})": '（{}）',
   "store: properties of {} bytes, at most {}": '消息属性有 {} 字节，最多允许 {} 字节',
+  "this master cannot prove that it has not been replaced: {}": '此主节点无法证明自己未被取代：{}',
   "the change is not confirmed: {}": '更改未得到确认：{}',
   "the message is not confirmed: {}": '消息未得到确认：{}',
   "the broker[{}] pulling message is forbidden": 'Broker {} 禁止拉取消息',
