@@ -232,7 +232,11 @@ func (r *runner) forbidWrites(ctx context.Context, names []string) error {
 		if t == nil || r.src.asConsumer() {
 			return nil
 		}
-		if err := r.src.forbidWrites(ctx, t); err != nil && t.Perm&codec.PermWrite != 0 {
+		// A Skylark source also fences the topic, so there it is not enough that the topic is read-only.
+		err := r.src.forbidWrites(ctx, t)
+		if err != nil && c.mirrors.Instance != "" && !isRefusal(err) {
+			return wording.Errorf("the source has not confirmed that topic %s is closed; promote again: %w", name, err)
+		} else if err != nil && t.Perm&codec.PermWrite != 0 {
 			return wording.Errorf("topic %s still takes sends at the source, while others of %.200s may not: "+
 				"make it read-only there, and promote again: %w", name, strings.Join(names, ", "), err)
 		}

@@ -1,6 +1,7 @@
 package group
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 	"time"
@@ -212,4 +213,28 @@ func TestMirrorCallsNothingCompleteAtAMasterThatWasJustReplaced(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A Skylark source takes sends to a read-only topic until the mirror has fenced it.
+func TestMirrorIsNotPromotedBeforeItsSourceHasConfirmedTheFence(t *testing.T) {
+	t.Parallel()
+	withCaughtUpMirror(t, nil, func(w *mirrored, master, _ *machine) {
+		readOnly := putTopic(topic, 1)
+		readOnly.Set("perm", fmt.Sprint(codec.PermRead))
+		w.must(master, readOnly)
+		takesSends := func(site *world) bool {
+			return succeeded(site.observer.callAt(site.awaitMaster(), w.newMessage(plain, topic, 0).request()))
+		}
+		w.net.ignore(codec.ReqUpdateAndCreateTopic)
+		w.order(insight.MirrorChange{Action: insight.PromoteMirror})
+		if elapse(3 * time.Minute); takesSends(w.copy) && takesSends(w.world) {
+			w.failf("mirror: both sites take sends")
+		}
+		w.net.ignore(-1)
+		w.tell(insight.MirrorChange{Action: insight.PromoteMirror})
+		elapse(longEnough)
+		if w.failOver(master); !takesSends(w.copy) || takesSends(w.world) {
+			w.failf("mirror: the sends have not moved to the target")
+		}
+	})
 }

@@ -467,6 +467,7 @@ export default {
   "the source cannot be fenced; the mirror's user must be a super user there: {}": '无法停止源集群的收发；镜像的用户必须是那里的超级用户：{}',
   "the source does not give its users out: {}": '源集群不提供其用户：{}',
   "the source's broker lacks the offsets before {}, and may be a slave now": '源集群的 Broker 缺少 {} 之前的位点，它现在可能是从节点',
+  "the source has not confirmed that topic {} is closed; promote again: {}": '源集群尚未确认主题 {} 已关闭；请再次切换写入：{}',
   "the source does not serve offset {} now": '源集群目前不提供位点 {} 的消息',
   "the source cannot forward late requests with its TLS settings and its inner user, so direct clients will pause until their next route: {}": '源集群无法以其 TLS 设置和内部用户转发迟到的请求，直连客户端将暂停到下次获取路由：{}',
   "{} is mirrored without its attribute {}; correct it at the source: {}": '{} 已镜像，但不含其属性 {}；请在源端更正：{}',
