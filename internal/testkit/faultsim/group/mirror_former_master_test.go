@@ -238,3 +238,34 @@ func TestMirrorIsNotPromotedBeforeItsSourceHasConfirmedTheFence(t *testing.T) {
 		}
 	})
 }
+
+// The proof of the role needs a record. It goes into the disk's reserve, and a master without slaves cannot give it.
+func TestMirrorCopiesFromASourceThatRefusesSends(t *testing.T) {
+	t.Parallel()
+	f := func(name string, connected bool, fail func(r *rig, master *machine)) {
+		t.Run(name, func(t *testing.T) {
+			singleRun(t, majority+keepsMessages+registers, func(r *rig, _ *machine) {
+				defer r.startNameServer().end(false)
+				r.shrinkDisks()
+				master := r.awaitService()
+				r.withTarget(majority, func(w *mirrored) {
+					w.create()
+					elapse(longEnough)
+					w.tell(insight.MirrorChange{Action: insight.PauseMirror})
+					r.fill(master, plain, 5)
+					fail(r, master)
+					w.tell(insight.MirrorChange{Action: insight.ResumeMirror})
+					elapse(time.Minute)
+					if got, m := len(w.copy.contents(queue)), w.status(); got != 5 || m.Connected != connected {
+						r.failf("mirror: it has %d of 5 messages, and says %+v", got, m)
+					}
+				})
+			})
+		})
+	}
+	f("with a full disk", true, func(r *rig, master *machine) {
+		r.must(master, putTopic(bulkTopic, 1))
+		r.sendUntilFull(master, plain)
+	})
+	f("without slaves", false, func(r *rig, master *machine) { r.cutPower(r.others(master)...) })
+}
