@@ -59,7 +59,7 @@ func (svc *Service) Elected() {
 func (svc *Service) MayOwe(group, name string) bool {
 	s := stale.Subscriber{Group: group, Topic: name}
 	return svc.o.Stale.Awaits(s) || svc.delayedSince(s) != 0 || svc.unanswered.Load().topics[name] != 0 ||
-		svc.uninformedSince() != 0 || svc.isOverdue(name)
+		svc.uninformedSince() != 0 || svc.openSince(name) != 0
 }
 
 // OwedFrom returns where a group without an offset begins a queue in place of its end. It may wait for the disk.

@@ -19,10 +19,17 @@ import (
 	"skylark/internal/shared/insight"
 )
 
-// askAbout asks the open questions about some topics. A topic stays open until the brokers in its route have answered, and
-// those that lack it have answered askForEarly.
+var errSilent = errors.New("it has not answered the last question")
+
+// askAbout asks the open questions about some topics. A topic stays open until its hosts have answered, and askForEarly has
+// been answered too.
 func (svc *Service) askAbout(topics []string, periodic bool) (failure error) {
 	silent := map[string]error{}
+	for broker, p := range svc.peers {
+		if p.silent && p.up && !periodic { // it would delay each new topic
+			silent[broker] = errSilent
+		}
+	}
 	toAll := slices.ContainsFunc(topics, func(name string) bool { return svc.open[name] == nil })
 	for _, name := range topics {
 		err := svc.ask(name, silent)
@@ -34,16 +41,21 @@ func (svc *Service) askAbout(topics []string, periodic bool) (failure error) {
 	}
 	failure = cmp.Or(failure, svc.askForEarly(toAll, periodic))
 	for broker, p := range svc.peers {
-		if p.early == 0 || !p.up {
-			continue
-		}
-		for _, name := range topics {
-			if only, open := svc.open[name]; (!open || only != nil) && !slices.Contains(only, broker) && svc.o.Writable(name) == nil {
-				svc.open[name] = append(only, broker)
-			}
+		if p.early != 0 && p.up {
+			svc.keepOpen(topics, broker)
 		}
 	}
 	return failure
+}
+
+// keepOpen adds a broker to those that have yet to answer about some topics.
+func (svc *Service) keepOpen(topics []string, broker string) {
+	for _, name := range topics {
+		only, open := svc.open[name]
+		if toAll := open && only == nil; !toAll && !slices.Contains(only, broker) && svc.o.Writable(name) == nil {
+			svc.open[name] = append(only, broker)
+		}
+	}
 }
 
 // ask starts the consumers that the other brokers of a topic name. silent has the brokers that have failed in this round.
@@ -57,30 +69,68 @@ func (svc *Service) ask(name string, silent map[string]error) (failure error) {
 	}
 	route, err := svc.o.Registrar.Route(name)
 	if client.IsResponse(err, codec.RespTopicNotExist) {
-		return nil
+		route = new(body.TopicRouteData)
 	} else if err != nil {
 		return errors.Join(registry.ErrNoRoute, err)
 	}
 	svc.open[name] = nil
-	for _, q := range route.QueueDatas {
-		i := slices.IndexFunc(route.BrokerDatas, func(d *body.BrokerData) bool { return d.BrokerName == q.BrokerName })
-		if i < 0 || q.BrokerName == svc.o.Config.Broker().BrokerName || len(route.BrokerDatas[i].BrokerAddrs) == 0 ||
-			awaited != nil && !slices.Contains(awaited, q.BrokerName) {
+	for broker, h := range svc.hostsIn(route) {
+		if awaited != nil && !slices.Contains(awaited, broker) {
 			continue
+		} else if silent[broker] == nil {
+			silent[broker] = svc.askHost(h, name)
 		}
-		other := route.BrokerDatas[i]
-		if silent[q.BrokerName] == nil {
-			silent[q.BrokerName] = svc.startGroupsOf(other, name, q.ReadQueueNums)
-		}
-		if silent[q.BrokerName] == nil {
-			silent[q.BrokerName] = svc.oweBroadcastersOf(other, name, svc.storedFrom(name))
-		}
-		if err := silent[q.BrokerName]; err != nil {
-			failure = fmt.Errorf("%s: %w", q.BrokerName, err)
-			svc.open[name] = append(svc.open[name], q.BrokerName)
+		if err := silent[broker]; err != nil {
+			failure = fmt.Errorf("%s: %w", broker, err)
+			svc.open[name] = append(svc.open[name], broker)
 		}
 	}
 	return failure
+}
+
+// host is another broker that may have a topic.
+type host struct {
+	*body.BrokerData
+	queues *body.QueueData // nil if the route lacks the broker
+}
+
+// hostsIn returns the other brokers of a route by name, and the rest of this cluster. A route does not prove that one of
+// those lacks the topic: it may have been registering again, or the listing may have come from another name server.
+func (svc *Service) hostsIn(route *body.TopicRouteData) map[string]host {
+	own, hosts := svc.o.Config.Broker(), map[string]host{}
+	for name, p := range svc.peers {
+		if p.up && p.data.Cluster == own.BrokerClusterName {
+			hosts[name] = host{BrokerData: p.data}
+		}
+	}
+	for _, q := range route.QueueDatas {
+		i := slices.IndexFunc(route.BrokerDatas, func(d *body.BrokerData) bool { return d.BrokerName == q.BrokerName })
+		if i >= 0 && q.BrokerName != own.BrokerName && len(route.BrokerDatas[i].BrokerAddrs) > 0 {
+			hosts[q.BrokerName] = host{route.BrokerDatas[i], q}
+		}
+	}
+	return hosts
+}
+
+// askHost starts the consumers that a broker has in a topic.
+func (svc *Service) askHost(h host, name string) error {
+	if h.queues == nil {
+		var theirs body.TopicConfig
+		resp, err := svc.call(h.BrokerData, codec.ReqGetTopicConfig, &codec.TopicRequestHeader{Topic: name})
+		if refusal, ok := errors.AsType[*client.ResponseError](err); ok && refusal.Code != codec.RespSystemBusy &&
+			refusal.Code != codec.RespServiceNotAvailable {
+			return nil // it lacks the topic, or will never tell
+		} else if err != nil {
+			return err
+		} else if err := body.Decode(resp.Body, &theirs); err != nil {
+			return err
+		}
+		h.queues = &body.QueueData{ReadQueueNums: theirs.ReadQueueNums}
+	}
+	if err := svc.startGroupsOf(h.BrokerData, name, h.queues.ReadQueueNums); err != nil {
+		return err
+	}
+	return svc.oweBroadcastersOf(h.BrokerData, name, svc.storedFrom(name))
 }
 
 // bestAddr returns the master's address if there is one.

@@ -16,7 +16,8 @@ import (
 // A broker that is listed and silent may stay so for ever, so it counts only while a topic is new.
 // A new master knows none of this at first. It goes by the time that the last one has stored, and by its own start.
 
-// answerMillis is how long a question about a topic may be open before it counts as unanswered.
+// answerMillis is how long a question about a topic may be open before it counts as unanswered. Until then, only the
+// messages since the topic's change are owed.
 const answerMillis = 500
 
 // silenced stands in Service.came for a topic about which a broker has failed to answer.
@@ -40,12 +41,18 @@ func (m missed) equal(other missed) bool {
 	return m.since == other.since && m.absence == other.absence && slices.Equal(m.topics, other.topics)
 }
 
-// isOverdue reports whether the question about a topic is unanswered at a broker that is listed. It does not wait.
-func (svc *Service) isOverdue(name string) bool {
+// openSince returns from when on, in ms, a new topic's messages are owed because a listed broker has yet to answer about
+// it, or 0. It does not wait.
+func (svc *Service) openSince(name string) int64 {
 	svc.mu.Lock()
 	defer svc.mu.Unlock()
-	came, open := svc.came[name]
-	return open && svc.o.Clock.Millis()-came >= answerMillis
+	switch came, open := svc.came[name]; {
+	case open && svc.o.Clock.Millis()-came >= answerMillis:
+		return stale.Always
+	case open && svc.o.Registrar.KnowsOtherBrokers():
+		return came
+	}
+	return 0
 }
 
 // uninformedSince returns Service.began, or 0 if this broker has nobody to ask. It does not wait.
@@ -63,12 +70,16 @@ func (svc *Service) OwedToAll(name string) int64 { return svc.owedToAll(name, fa
 // healthy cluster must not lead broadcasting consumers back, so a new master's questions count for them only when overdue.
 func (svc *Service) owedToAll(name string, clustering bool) int64 {
 	// In this order, because each condition ends only when unanswered has what follows from it.
-	began, overdue := svc.uninformedSince(), svc.isOverdue(name)
+	began, open := svc.uninformedSince(), svc.openSince(name)
 	since := svc.unanswered.Load().topics[name]
 	inherited := clustering && began != 0 && svc.storedFrom(name) < began
-	if (inherited || overdue) && svc.isNew(name) {
-		return stale.Always
-	} else if began == 0 || !svc.isOrdinary(name) || svc.o.Writable(name) != nil {
+	if inherited {
+		open = stale.Always
+	}
+	if open != 0 && svc.isNew(name) {
+		since = clock.Earlier(since, open)
+	}
+	if began == 0 || !svc.isOrdinary(name) || svc.o.Writable(name) != nil {
 		return since
 	} else if inherited || svc.o.Clock.Millis()-began >= answerMillis {
 		since = clock.Earlier(since, began)
@@ -173,7 +184,7 @@ func (svc *Service) storeUnanswered(u *unanswered) {
 		since = clock.Earlier(since, owed)
 	}
 	for name := range svc.open {
-		if svc.isOverdue(name) && svc.isNew(name) {
+		if svc.openSince(name) != 0 && svc.isNew(name) {
 			since = clock.Earlier(since, svc.storedFrom(name))
 		}
 	}

@@ -63,6 +63,14 @@ func (r *Registrar) IsOtherBroker(name string) bool {
 	return listed
 }
 
+// KnowsOtherBrokers reports whether IsOtherBroker holds for any name. It does not wait.
+func (r *Registrar) KnowsOtherBrokers() bool {
+	for range r.others.Range {
+		return true
+	}
+	return false
+}
+
 // TopicsOf lists the topics of a cluster.
 func (r *Registrar) TopicsOf(cluster string) ([]string, error) {
 	list, err := query[body.TopicList](r, codec.ReqGetTopicsByCluster, &codec.GetTopicsByClusterRequestHeader{Cluster: cluster})
