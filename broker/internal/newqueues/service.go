@@ -63,7 +63,7 @@ type Options struct {
 	Writable func(topic string) error
 }
 
-// Service asks in the background, so that no broker's failure delays the creation of a topic.
+// Service asks in the background, so that another broker's failure hardly delays the creation of a topic.
 type Service struct {
 	o            Options
 	wake, recall chan struct{}
@@ -73,6 +73,8 @@ type Service struct {
 	// began is when this replica became the master, in ms. It is 0 once the master has put its first questions and knows which
 	// brokers are down, so that unanswered is complete.
 	began atomic.Int64
+	// failing says that a question has failed since the last periodic round began.
+	failing atomic.Bool
 
 	mu          sync.Mutex
 	changed     map[string]bool  // since the last round; false until the name servers have been told
@@ -86,7 +88,6 @@ type Service struct {
 	answered map[string]bool     // the brokers that have had no question left at some time since then
 	listedIn int64               // the last value of began at which a round has listed the brokers; 0 on a slave
 	relist   bool                // a broker has just been taken for down, but may have registered after the last listing
-	failing  bool
 }
 
 // New returns a Service, which does nothing until Run.
@@ -104,10 +105,19 @@ func New(o Options) *Service {
 func (svc *Service) Changing(topics []*topic.Topic) { svc.noteChange(topics, false) }
 
 // Changed follows Changing when the name servers have been told. Only then is the question put, because a group may begin
-// and stop on another broker until the routes have the new queues. It does not wait.
+// and stop on another broker until the routes have the new queues.
+//
+// It waits for the answers until they are overdue, unless a broker is known to fail. So in a healthy cluster, a consumer
+// that starts after the change gets no earlier messages as a precaution.
 func (svc *Service) Changed(topics []*topic.Topic) {
 	svc.noteChange(topics, true)
 	chans.Notify(svc.wake)
+	if svc.o.Self.IsSlave() || svc.failing.Load() {
+		return
+	}
+	tasks.Await(svc.o.Registrar.Context(), svc.o.Clock, answerMillis*time.Millisecond, func() bool {
+		return !slices.ContainsFunc(topics, func(t *topic.Topic) bool { return svc.openSince(t.Name) > stale.Always })
+	})
 }
 
 func (svc *Service) noteChange(topics []*topic.Topic, registered bool) {
@@ -222,11 +232,11 @@ func (svc *Service) round(periodic bool) {
 	}
 	svc.noteOpen(due)
 	svc.storeUnanswered(svc.unanswered.Load())
-	if failure != nil && !svc.failing && svc.o.Registrar.Context().Err() == nil {
+	if failure != nil && !svc.failing.Load() && svc.o.Registrar.Context().Err() == nil {
 		svc.o.Log.Warn("the consumer groups on other brokers are not known yet; "+
 			"a group without offsets may start at the end here until they are", "error", failure)
 	}
-	svc.failing = failure != nil || svc.failing && !periodic
+	svc.failing.Store(failure != nil || svc.failing.Load() && !periodic)
 }
 
 // isNew reports whether this broker has never had a message of a topic that is older than newFor.
