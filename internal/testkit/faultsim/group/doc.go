@@ -68,6 +68,12 @@
 // operator has mended it. Users and broker settings are each site's own. A byte limit at the copy, a promotion and
 // the way back follow.
 //
+// # Topics that spread
+//
+// TestSpreadSeeds adds a name server and the master of another group, which both fail too. In each episode the group gets a
+// topic whose consumers are stopped, and known only to that other master. There the topic exists, was deleted, or never was.
+// The consumers start at the end, during the faults or after them, and must get every acknowledged message.
+//
 // # Virtual time
 //
 // Time passes only when all goroutines wait for channels or timers. It stands still if one waits for a

@@ -10,7 +10,7 @@ import (
 )
 
 // seedsPerSpread is how many of the flag's seeds stand for one of TestSpreadSeeds.
-const seedsPerSpread = 4
+const seedsPerSpread = 8
 
 // spread brings a topic to the group while its consumers are stopped, and known only to another replica group.
 type spread struct {
@@ -22,21 +22,38 @@ type spread struct {
 
 func TestSpreadSeeds(t *testing.T) {
 	for seed := *firstSeed; seed <= *firstSeed+*seeds/seedsPerSpread; seed++ {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			t.Parallel()
-			run(t, seed, 3, majority+syncFlush+registers+[]string{"", guarded}[seed%2], func(r *rig) {
-				s := &spread{world: newWorld(r), nameServer: r.startNameServer()}
-				defer s.nameServer.end(false)
-				r.startStranger()
-				s.other, r.stranger = r.stranger.machine, nil // it fails too, so it keeps to its own address
-				defer s.other.end(false)
-				elapse(time.Minute) // until the group has registered
-				for i := range episodes {
-					s.episode(fmt.Sprint("Spreading", i))
-				}
-			})
-		})
+		t.Run(fmt.Sprint(seed), func(t *testing.T) { simulateSpread(t, seed) })
 	}
+}
+
+func TestTopicSpreadsDuringRareFaults(t *testing.T) {
+	t.Parallel()
+	for name, seed := range map[string]uint64{
+		"failover while the other group hangs":             8,
+		"failover while the name server hangs":             13,
+		"failover before a deleted topic's group is named": 14,
+		"name server down":                                 16,
+		"failover before an early broadcaster is named":    17,
+		"start before the question is overdue":             137,
+		"the other group registers again during a round":   172,
+	} {
+		t.Run(name, func(t *testing.T) { simulateSpread(t, seed) })
+	}
+}
+
+func simulateSpread(t *testing.T, seed uint64) {
+	t.Parallel()
+	run(t, seed, 3, majority+syncFlush+registers+[]string{"", guarded}[seed%2], func(r *rig) {
+		s := &spread{world: newWorld(r), nameServer: r.startNameServer()}
+		defer s.nameServer.end(false)
+		r.startStranger()
+		s.other, r.stranger = r.stranger.machine, nil // it fails too, so it keeps to its own address
+		defer s.other.end(false)
+		elapse(time.Minute) // until the group has registered
+		for i := range episodes {
+			s.episode(fmt.Sprint("Spreading", i))
+		}
+	})
 }
 
 func (s *spread) episode(topic string) {
