@@ -13,7 +13,6 @@ import (
 // While the source's name servers cannot be reached, a mirror goes on with the last master that they listed.
 func TestMirrorTakesNothingFromAFormerMasterOfItsSource(t *testing.T) {
 	t.Parallel()
-	const slavesServe = "slaveReadEnable=true\n"
 	f := func(name, settings string, promote bool, fail, comeBack func(r *rig, old *machine)) {
 		t.Run(name, func(t *testing.T) {
 			singleRun(t, majority+syncFlush+registers+settings, func(r *rig, old *machine) {

@@ -8,9 +8,7 @@ import (
 	"time"
 
 	"skylark/codec"
-	"skylark/config"
 	"skylark/internal/shared/insight"
-	"skylark/namesrv"
 )
 
 const (
@@ -49,12 +47,9 @@ func (r *rig) withTarget(settings string, f func(w *mirrored)) {
 func (r *rig) startNameServer() *machine { return r.startNameServerOn(40) }
 
 func (r *rig) startNameServerOn(host byte) *machine {
-	m := r.newMachine("namesrv", host, 9876)
-	p := m.newProcess()
-	ns := sure(namesrv.New(namesrv.Options{Config: config.NewNamesrvSet(), FS: m.disk, Clock: p, Log: p.logger(), Dialer: p,
-		NewEngine: p.newEngine}))
-	m.process, p.close = p, ns.Close
-	return sure(m, ns.Start())
+	m := r.newMachine("namesrv", host, nameServerPort)
+	m.start()
+	return m
 }
 
 func (w *mirrored) simulate(force bool) {
