@@ -119,14 +119,9 @@ func (s *source) catalogFromRoutes(ctx context.Context) (*catalog, error) {
 	return c, s.listMirrors(ctx, &c.mirrors)
 }
 
-// offsets begins a survey, and so has the master prove its role first.
 func (s *source) offsets(ctx context.Context) (offsetTable, error) {
 	if !s.asConsumer() {
-		var all body.ConsumerOffsetSerializeWrapper
-		resp, err := s.send(ctx, withProof(newRequest(codec.ReqGetAllConsumerOffset, nil, nil)))
-		if err == nil {
-			err = body.Decode(resp.Body, &all)
-		}
+		all, err := ask[body.ConsumerOffsetSerializeWrapper](ctx, s, codec.ReqGetAllConsumerOffset)
 		if all.OffsetTable == nil {
 			return offsetTable{}, err
 		}
@@ -134,9 +129,6 @@ func (s *source) offsets(ctx context.Context) (offsetTable, error) {
 	}
 	c, err := s.catalogFromRoutes(ctx)
 	if err != nil {
-		return nil, err
-	}
-	if err := s.proveAsConsumer(ctx, c); err != nil {
 		return nil, err
 	}
 	type question struct {
@@ -167,25 +159,6 @@ func (s *source) offsets(ctx context.Context) (offsetTable, error) {
 		nested.Inner(table, key)[q.id] = at
 		return err
 	})
-}
-
-func withProof(req *codec.Command) *codec.Command {
-	req.SetBool(insight.ProveRole, true)
-	return req
-}
-
-// proveAsConsumer asks for the proof with the first topic that the mirror may read.
-func (s *source) proveAsConsumer(ctx context.Context, c *catalog) error {
-	for _, name := range s.spec.Topics {
-		if c.topics[name] == nil {
-			continue
-		}
-		req := newRequest(codec.ReqGetMaxOffset, &codec.GetMaxOffsetRequestHeader{Topic: name, Committed: true}, nil)
-		if _, err := s.send(ctx, withProof(req)); !isRefusal(err) {
-			return err
-		}
-	}
-	return nil
 }
 
 // queues returns how many queues of a topic to copy. That includes removed ones, which the mirror may never have seen.

@@ -14,7 +14,9 @@
 // and then the end of every queue. Its consumer offsets count when retries and waiting messages are copied up to those
 // ends, and its progress of the waiting messages counts when everything is.
 //
-// Before all that, an elected master proves that it has no successor. Otherwise its ends would not show what is missing.
+// The ends of a master that has been replaced do not show what is missing. So an elected master proves that it has no
+// successor before a promotion begins or ends, and before the source counts as no longer needed. The other steps of a
+// switch, and its way back, are changes at the source, which such a master cannot get confirmed either.
 //
 // # Waiting messages
 //

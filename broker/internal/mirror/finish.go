@@ -9,6 +9,13 @@ import (
 	"skylark/internal/shared/referral"
 )
 
+// verdict has the findings on which an operator may switch the source off.
+type verdict struct{ idle, proven, retired bool }
+
+func (v verdict) exceeds(old verdict) bool {
+	return v.idle && !old.idle || v.proven && !old.proven || v.retired && !old.retired
+}
+
 // judgeSource finds out whether the source is still needed. level says that all of the survey is here.
 func (r *runner) judgeSource(s *survey, level bool) error {
 	rec, now := r.record(), r.svc.o.Clock.Now()
@@ -37,6 +44,15 @@ func (r *runner) judgeSource(s *survey, level bool) error {
 	idle := promoted && empty && quiet && now.Sub(r.promotedAt) >= routeTime
 	finished, unproven := idle && seesAll && !r.mayHideRetries(), r.removed.unproven()
 	proven := finished && unproven == 0
+	// Only Skylark refuses late sends. The round after the one that first saw it closed has read all its progress.
+	retired := closed && r.sawClosed && empty && seesAll && (quiet || s.catalog.mirrors.Closed)
+	v := verdict{idle, proven, retired}
+	if v.exceeds(r.confirmed) {
+		if err := r.confirm(s); err != nil {
+			return err
+		}
+	}
+	r.confirmed = v
 	r.mu.Lock()
 	r.report.Waiting, r.report.SourceIdle, r.report.Unproven = int64(len(w.at)), proven, idle && !proven
 	if r.report.CompleteUntil = r.progress.Millis; !promoted || !seesAll {
@@ -45,8 +61,6 @@ func (r *runner) judgeSource(s *survey, level bool) error {
 		r.timers = w.timers
 	}
 	r.mu.Unlock()
-	// Only Skylark refuses late sends. The round after the one that first saw it closed has read all its progress.
-	retired := closed && r.sawClosed && empty && seesAll && (quiet || s.catalog.mirrors.Closed)
 	if r.sawClosed = closed; !retired {
 		unproven = 0
 	}

@@ -49,6 +49,9 @@ func (r *runner) promote(s *survey) error {
 	if len(ready) == 0 || rec.referral != nil && len(ready) < len(r.promoting) {
 		return nil
 	}
+	if err := r.confirm(s); err != nil {
+		return err
+	}
 	if err := r.cut(slices.Collect(maps.Keys(ready))); err != nil {
 		return err
 	}

@@ -86,7 +86,8 @@ type runner struct {
 	savedAt, retriedAt      time.Time
 	promotedAt              time.Time // since when this runner knows all topics as promoted
 	switching               switchState
-	sawClosed               bool // the last survey found that the source takes no sends
+	sawClosed               bool    // the last survey found that the source takes no sends
+	confirmed               verdict // the last one; see judgeSource
 	surveySize              int
 	copiedAtSave            int64
 	heldFrom                map[int32]codec.QueueOffset // in each queue of held messages, all before is done
@@ -108,6 +109,7 @@ func startRunner(svc *Service, name string, d definition) *runner {
 		liteOffsets: map[string]codec.QueueOffset{}, compared: map[string]comparedGroup{},
 		removed: inheritRemoved(svc.record(name)),
 		refused: map[string]error{}, promoting: map[string]time.Time{}, heard: svc.o.Clock.Millis(),
+		confirmed: verdict{idle: d.Finished, retired: d.Retired},
 		sawClosed: d.Retired, created: map[string]bool{}, heldFrom: map[int32]codec.QueueOffset{}}
 	r.ctx, r.cancel = context.WithCancel(svc.leading)
 	if d.Finished {
@@ -243,6 +245,11 @@ func (r *runner) round(demanded bool) error {
 	}
 	if err := errors.Join(r.actOn(s), r.dropGroups(s)); err != nil {
 		return err
+	}
+	if demanded { // a promotion that cannot end must not begin
+		if err := r.confirm(s); err != nil {
+			return err
+		}
 	}
 	if err := r.advanceSwitch(s); err != nil {
 		return err

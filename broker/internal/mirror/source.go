@@ -282,6 +282,15 @@ func (s *source) end(ctx context.Context, k queueKey) (codec.QueueOffset, error)
 		Committed: true})
 }
 
+// proveRole fails if the broker is an elected master of Skylark, and cannot show that it has no successor.
+func (s *source) proveRole(ctx context.Context, k queueKey) error {
+	req := newRequest(codec.ReqGetMaxOffset,
+		&codec.GetMaxOffsetRequestHeader{Topic: k.topic, QueueID: k.id, Committed: true}, nil)
+	req.SetBool(insight.ProveRole, true)
+	_, err := s.send(ctx, req)
+	return err
+}
+
 // first is the offset of a queue's oldest message.
 func (s *source) first(ctx context.Context, k queueKey) (codec.QueueOffset, error) {
 	return s.offset(ctx, codec.ReqGetMinOffset, &codec.TopicQueueRequestHeader{Topic: k.topic, QueueID: k.id})

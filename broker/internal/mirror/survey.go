@@ -150,6 +150,15 @@ func (svc *Service) ProveRole() error {
 	return nil
 }
 
+// confirm fails if the ends of a survey may be those of a replaced master. It costs the source a record, so it precedes only
+// what cannot be taken back. It names a queue that the mirror has just asked about, and so needs no further right.
+func (r *runner) confirm(s *survey) error {
+	if len(s.ends) == 0 {
+		return nil
+	}
+	return r.src.proveRole(r.ctx, s.ends[0].from)
+}
+
 // awaitSource returns when the source's queues show all that its log has now. RocketMQ counts its whole timer wheel for
 // the answer, so it is asked again only while it is behind, before a promotion ends, and with its traits.
 func (svc *Service) awaitSource(ctx context.Context, src *source) error {

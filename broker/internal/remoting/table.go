@@ -187,8 +187,7 @@ func addQueryRows(t *reqtable.Table, p *pools, o *Options) {
 	t.Add(codec.ReqGetBrokerConsumeStats, p.admin, reqtable.Cluster, reqtable.Get, withHeader(stats.allProgress))
 	t.Add(codec.ReqViewBrokerStatsData, p.admin, reqtable.Cluster, reqtable.Get, withHeader(stats.statistic))
 	t.Add(codec.ReqGetBrokerRuntimeInfo, p.admin, reqtable.Cluster, reqtable.Get, noArgs(stats.runtimeInfo))
-	proving(o, t.Add(codec.ReqGetAllConsumerOffset, p.admin, reqtable.Cluster, reqtable.Get,
-		noArgs(polled(o, stats.allOffsets))))
+	t.Add(codec.ReqGetAllConsumerOffset, p.admin, reqtable.Cluster, reqtable.Get, noArgs(polled(o, stats.allOffsets)))
 
 	disk := &diskUseProcessor{o.Manage}
 	t.Add(codec.ReqGetTopicUsage, p.admin, reqtable.Topic, reqtable.Get, withHeader(disk.topic))

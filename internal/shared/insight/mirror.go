@@ -165,8 +165,8 @@ type OffsetRange struct {
 // FromMirror is a header field of all requests that a mirror makes of its source's brokers.
 const FromMirror = "skylarkMirror"
 
-// ProveRole is a header field of a mirror's GET_ALL_CONSUMER_OFFSET or GET_MAX_OFFSET. An elected master answers only after
-// its replicas have confirmed a new record. RocketMQ and earlier releases ignore it.
+// ProveRole is a header field of a mirror's GET_MAX_OFFSET. An elected master answers only after its replicas have confirmed
+// a new record. RocketMQ and earlier releases ignore it.
 const ProveRole = "skylarkProveRole"
 
 // PassingMark is the producer group of the recalls with which a retiring broker cancels the timers that it has passed on.

@@ -30,6 +30,7 @@ func TestMirrorTakesNothingFromAFormerMasterOfItsSource(t *testing.T) {
 					r.await("another master", func() bool { m := r.observer.lookUp().master; return m != nil && m != old })
 					master := r.awaitService()
 					r.net.add(linkFault{from: master, to: old, port: replicationPort, delay: forever})
+					elapse(25 * time.Second) // a master that is cut off counts on its slaves for haHousekeepingInterval
 					missedFrom := time.Now().UnixMilli()
 					r.fill(master, plain, 5)
 					comeBack(r, old)
@@ -184,34 +185,100 @@ func withCaughtUpMirror(t *testing.T, groups []string, f func(w *mirrored, maste
 	})
 }
 
-// For some seconds, a master that is cut off takes itself for the master, while its successor acknowledges messages.
-func TestMirrorCallsNothingCompleteAtAMasterThatWasJustReplaced(t *testing.T) {
-	t.Parallel()
+// withEitherRights is withCaughtUpMirror without and with --groups.
+func withEitherRights(t *testing.T, f func(w *mirrored, master, names *machine)) {
 	for name, groups := range map[string][]string{"with all rights": nil, "as a consumer": {consumers}} {
-		t.Run(name, func(t *testing.T) {
-			withCaughtUpMirror(t, groups, func(w *mirrored, old, names *machine) {
-				for _, m := range w.others(old) { // the name server goes on listing the old master
-					w.net.add(linkFault{from: m, to: names, delay: forever})
-				}
-				w.isolate(old)
-				w.await("another master", func() bool { m := w.observer.lookUp().master; return m != nil && m != old })
-				master := w.awaitService()
-				w.fill(master, plain, 5)
-				missed := time.Now().UnixMilli()
-				for range 3 {
-					elapse(time.Second)
-					w.order(insight.MirrorChange{Action: insight.PromoteMirror})
-				}
-				elapse(time.Minute)
-				if m := w.status(); m.CompleteUntil > missed {
-					w.failf("silent difference: the mirror lacks 5 messages, and says %+v", m)
-				}
-				if succeeded(w.copy.observer.callAt(w.copy.awaitMaster(), w.newMessage(plain, topic, 0).request())) {
-					w.failf("silent difference: the topic is promoted without 5 messages")
-				}
-			})
-		})
+		t.Run(name, func(t *testing.T) { withCaughtUpMirror(t, groups, f) })
 	}
+}
+
+// replaceUnnoticed returns the successor of a master that is cut off. For some seconds, that one still takes itself for the
+// master, and the name server goes on listing it.
+func (w *mirrored) replaceUnnoticed(old, names *machine) *machine {
+	for _, m := range w.others(old) {
+		w.net.add(linkFault{from: m, to: names, delay: forever})
+	}
+	w.isolate(old)
+	w.await("another master", func() bool { m := w.observer.lookUp().master; return m != nil && m != old })
+	return w.awaitMaster()
+}
+
+// failSurveys lasts until the next call of garble.
+func (w *mirrored) failSurveys() {
+	w.net.garble(codec.ReqGetAllConsumerOffset, codec.ReqQueryConsumerOffset)
+}
+
+// takesSends reports whether the master of one of the two sites takes a message.
+func (w *mirrored) takesSends(site *world) bool {
+	return succeeded(site.observer.callAt(site.awaitMaster(), w.newMessage(plain, topic, 0).request()))
+}
+
+func TestPromotionDoesNotBeginAtAMasterThatWasJustReplaced(t *testing.T) {
+	t.Parallel()
+	withEitherRights(t, func(w *mirrored, old, names *machine) {
+		w.replaceUnnoticed(old, names)
+		w.fill(w.awaitService(), plain, 5)
+		for range 3 {
+			if elapse(time.Second); w.order(insight.MirrorChange{Action: insight.PromoteMirror}) {
+				w.failf("mirror: a promotion has begun that cannot end")
+			}
+		}
+		if elapse(time.Minute); w.takesSends(w.copy) {
+			w.failf("silent difference: the topic is promoted without 5 messages")
+		}
+	})
+}
+
+func TestPromotionDoesNotEndAtAMasterThatWasJustReplaced(t *testing.T) {
+	t.Parallel()
+	withEitherRights(t, func(w *mirrored, old, names *machine) {
+		w.tell(insight.MirrorChange{Action: insight.PromoteMirror})
+		w.failSurveys()
+		elapse(longEnough) // an unconfirmed record in the log would hold the surveys up too
+		w.replaceUnnoticed(old, names)
+		w.net.garble()
+		if elapse(time.Minute); w.takesSends(w.copy) {
+			w.failf("silent difference: the topic is promoted, and the source's master was not asked")
+		}
+		w.net.heal()
+		w.await("the promotion ends", func() bool { return w.takesSends(w.copy) })
+	})
+}
+
+// The source is switched off on that word.
+func TestMoveIsNotFinishedAtAMasterThatWasJustReplaced(t *testing.T) {
+	t.Parallel()
+	withEitherRights(t, func(w *mirrored, old, names *machine) {
+		over := func() bool { m := w.status(); return m.SourceIdle || m.Unproven }
+		w.tell(insight.MirrorChange{Action: insight.PromoteMirror})
+		elapse(longEnough)
+		w.failSurveys()
+		elapse(time.Minute)
+		w.replaceUnnoticed(old, names)
+		if w.net.garble(); within(time.Minute, over) {
+			w.failf("silent difference: the move is over, and the source's master was not asked")
+		}
+		w.net.heal()
+		w.await("the move is over", over)
+	})
+}
+
+// handover --drain waits until the log is still.
+func TestMirrorWritesNothingToAnIdleSource(t *testing.T) {
+	t.Parallel()
+	withEitherRights(t, func(w *mirrored, master, _ *machine) {
+		expectStill := func(when string) {
+			elapse(time.Minute)
+			before := w.epochs(master).MaxOffset
+			if elapse(time.Minute); w.epochs(master).MaxOffset != before {
+				w.failf("mirror: the source's log grows %s", when)
+			}
+		}
+		expectStill("before the promotion")
+		w.tell(insight.MirrorChange{Action: insight.PromoteMirror})
+		w.await("the move is over", func() bool { m := w.status(); return m.SourceIdle || m.Unproven })
+		expectStill("after the move")
+	})
 }
 
 // A Skylark source takes sends to a read-only topic until the mirror has fenced it.
@@ -221,42 +288,40 @@ func TestMirrorIsNotPromotedBeforeItsSourceHasConfirmedTheFence(t *testing.T) {
 		readOnly := putTopic(topic, 1)
 		readOnly.Set("perm", fmt.Sprint(codec.PermRead))
 		w.must(master, readOnly)
-		takesSends := func(site *world) bool {
-			return succeeded(site.observer.callAt(site.awaitMaster(), w.newMessage(plain, topic, 0).request()))
-		}
 		w.net.ignore(codec.ReqUpdateAndCreateTopic)
 		w.order(insight.MirrorChange{Action: insight.PromoteMirror})
-		if elapse(3 * time.Minute); takesSends(w.copy) && takesSends(w.world) {
+		if elapse(3 * time.Minute); w.takesSends(w.copy) && w.takesSends(w.world) {
 			w.failf("mirror: both sites take sends")
 		}
 		w.net.ignore(-1)
 		w.tell(insight.MirrorChange{Action: insight.PromoteMirror})
 		elapse(longEnough)
-		if w.failOver(master); !takesSends(w.copy) || takesSends(w.world) {
+		if w.failOver(master); !w.takesSends(w.copy) || w.takesSends(w.world) {
 			w.failf("mirror: the sends have not moved to the target")
 		}
 	})
 }
 
-// The proof of the role needs a record. It goes into the disk's reserve, and a master without slaves cannot give it.
+// Only a promotion needs a record at the source. That goes into the disk's reserve, but a master without slaves fails.
 func TestMirrorCopiesFromASourceThatRefusesSends(t *testing.T) {
 	t.Parallel()
-	f := func(name string, connected bool, fail func(r *rig, master *machine)) {
+	f := func(name string, promotes bool, fail func(r *rig, master *machine)) {
 		t.Run(name, func(t *testing.T) {
 			singleRun(t, majority+keepsMessages+registers, func(r *rig, _ *machine) {
 				defer r.startNameServer().end(false)
 				r.shrinkDisks()
 				master := r.awaitService()
 				r.withTarget(majority, func(w *mirrored) {
-					w.create()
-					elapse(longEnough)
-					w.tell(insight.MirrorChange{Action: insight.PauseMirror})
 					r.fill(master, plain, 5)
 					fail(r, master)
-					w.tell(insight.MirrorChange{Action: insight.ResumeMirror})
+					w.create()
 					elapse(time.Minute)
-					if got, m := len(w.copy.contents(queue)), w.status(); got != 5 || m.Connected != connected {
+					if got, m := len(w.copy.contents(queue)), w.status(); got != 5 || !m.Connected {
 						r.failf("mirror: it has %d of 5 messages, and says %+v", got, m)
+					}
+					w.order(insight.MirrorChange{Action: insight.PromoteMirror})
+					if elapse(time.Minute); w.takesSends(w.copy) != promotes {
+						r.failf("mirror: the topic must be promoted only with a proof: %+v", w.status())
 					}
 				})
 			})
