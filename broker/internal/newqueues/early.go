@@ -11,7 +11,7 @@ import (
 )
 
 // A broadcasting consumer whose topic is in no route sends its heartbeats only to the brokers of its other topics. Those
-// lack the topic, so no question about it reaches them. They are asked with each question about a topic, and after an absence.
+// lack the topic, so no question about it reaches them. They are asked with each such question, and after an absence.
 // Likewise, only the brokers of a deleted topic know its stopped groups, and it may be made again elsewhere.
 
 // openEarly has a broker asked for such consumers, which are owed the messages from a time in ms on at most.

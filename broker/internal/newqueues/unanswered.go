@@ -193,7 +193,7 @@ func (svc *Service) storeUnanswered(u *unanswered) {
 	}
 }
 
-// setUnanswered stores a time in ms, or that of an earlier change which awaits its question. It reports whether it has done so.
+// setUnanswered stores a time in ms, or that of an earlier change that awaits its question, and reports whether it has.
 func (svc *Service) setUnanswered(since int64) bool {
 	svc.mu.Lock()
 	defer svc.mu.Unlock()
