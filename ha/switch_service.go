@@ -12,6 +12,7 @@ import (
 
 	"skylark/internal/chans"
 	"skylark/internal/clock"
+	"skylark/internal/slowlock"
 	"skylark/store"
 )
 
@@ -36,7 +37,7 @@ type AutoSwitchHAService struct {
 	consumers dispatcher
 	listener  net.Listener // nil before Start
 
-	role sync.Mutex // one change of role at a time; before mu
+	role slowlock.Mutex // one change of role at a time; before mu
 	// labels is held while a master's epochs change, which waits for the disk. No frame is made meanwhile, so none has bytes
 	// of a new epoch under the old one's number, and a put that would make one does not wait. After role, before mu.
 	labels sync.RWMutex
