@@ -412,6 +412,9 @@ func (s *Service) initial(q *queue, req *Request) codec.QueueOffset {
 			return at
 		}
 	}
+	if at, ok := s.o.Offsets.Query(q.group, q.topic, q.queueID); ok { // whatever has just ended the debt has stored it
+		return at
+	}
 	return max(end-1, 0)
 }
 

@@ -119,3 +119,18 @@ func TestPolling(t *testing.T) {
 		time.Sleep(time.Second)
 	})
 }
+
+// Another broker's answer stores offset 0, and then ends what the group was owed as a precaution.
+func TestFirstPopKeepsAnOffsetThatIsStoredMeanwhile(t *testing.T) {
+	runRig(t, 3, func(t *testing.T, r *rig) {
+		r.o.OwedFrom = func(group, topic string, id int32) (codec.QueueOffset, bool) {
+			require.NoError(t, r.o.Offsets.StartAtBeginning(group, topic, []int32{id}))
+			return 0, false
+		}
+		r.Start(false)
+		synctest.Wait()
+		resp, err := r.Pop(&Request{Topic: "T", Group: "g", MaxMsgs: 3, Invisible: 60_000, FromMax: true})
+		require.NoError(t, err)
+		require.Equal(t, []codec.QueueOffset{0, 1, 2}, resp.held[0].offsets)
+	})
+}
