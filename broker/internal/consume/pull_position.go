@@ -49,19 +49,29 @@ func (q *Pull) commitStart() bool {
 	}
 	id, at := q.position()
 	begins, atEnd := starts.BeginsGroup(group, topic, id, at)
-	if !begins || !atEnd && q.inEarlierSegment() || !q.findsNoOffset() || h.QueueOffset > o.Store.NextOffset(topic, h.QueueID) {
+	if !begins || !atEnd && q.inEarlierSegment() || !q.runsAtMaster() ||
+		h.QueueOffset > o.Store.NextOffset(topic, h.QueueID) {
 		return true
 	}
-	if !q.MayWait && o.MayOwe(group, topic) {
+	var from codec.QueueOffset
+	owed := o.MayOwe(group, topic)
+	if q.MayWait {
+		from, owed = q.owedEarlier()
+	}
+	// Another broker's answer stores offset 0 and then ends the debt. It may have come since the consumer's query.
+	if stored, ok := o.Offsets.Query(group, topic, h.QueueID); ok {
+		if stored != 0 || h.QueueOffset <= 0 {
+			return true
+		}
+		from, owed = 0, true
+	}
+	if owed && !q.MayWait {
 		clients.NoteNoOffset(q.Conn, group, topic, id) // for the next run of this pull
 		return false
 	}
-	if q.MayWait {
-		queue := pop.GroupQueue{Topic: topic, Group: group, QueueID: h.QueueID}
-		if from, owed := q.owedEarlier(); owed &&
-			o.Resets.Assign(queue, from, nil, o.Consumers.Get(group)) == nil { // storeOffset logs that the table is full
-			return true
-		}
+	queue := pop.GroupQueue{Topic: topic, Group: group, QueueID: h.QueueID}
+	if owed && o.Resets.Assign(queue, from, nil, o.Consumers.Get(group)) == nil { // storeOffset logs that the table is full
+		return true
 	}
 	if atEnd {
 		q.storeOffset(h.QueueOffset)
@@ -107,13 +117,18 @@ func (q *Pull) hasConsumedNothing() bool {
 	return clients.StartsAtEnd(from) && members.Pushes() && !members.BroadcastsOn(q.Conn)
 }
 
+// runsAtMaster reports whether the pull is that of a running consumer, and this broker the master.
+func (q *Pull) runsAtMaster() bool {
+	return q.longPoll && !q.Mirror && !q.Header.Physical && !q.svc.o.Self.IsSlave()
+}
+
 // findsNoOffset reports whether a running consumer pulls, at the master, a queue in which its group has no offset.
 func (q *Pull) findsNoOffset() bool {
-	if !q.longPoll || q.Mirror || q.Header.Physical {
+	if !q.runsAtMaster() {
 		return false
 	}
 	_, stored := q.svc.o.Offsets.Query(q.group.Name, q.topic.Name, q.Header.QueueID)
-	return !stored && !q.svc.o.Self.IsSlave()
+	return !stored
 }
 
 // inEarlierSegment reports whether the pull reads a part of a static topic's queue that holds no offsets.
