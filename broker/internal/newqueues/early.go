@@ -46,7 +46,7 @@ func (svc *Service) awaitFormer(other *body.BrokerData, former []insight.Reader,
 	var groups []string
 	for _, r := range former {
 		if svc.isOrdinary(r.Topic) && svc.o.Writable(r.Topic) == nil && !insight.IsOwnGroup(r.Group) &&
-			len(svc.o.Offsets.Offsets(r.Group, r.Topic)) == 0 && !svc.o.Stale.Consumed(r.Group, r.Topic) &&
+			!svc.hasAllOffsets(r.Group, r.Topic) && !svc.o.Stale.Consumed(r.Group, r.Topic) &&
 			svc.firstStoreTime(r.Topic) >= earliest {
 			list, groups = append(list, stale.Subscriber{Group: r.Group, Topic: r.Topic}), append(groups, r.Group)
 		}

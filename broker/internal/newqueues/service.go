@@ -125,7 +125,7 @@ func (svc *Service) noteChange(topics []*topic.Topic, registered bool) {
 	defer svc.mu.Unlock()
 	now, asks := svc.o.Clock.Millis(), !svc.o.Self.IsSlave() && len(svc.o.Registrar.Servers()) > 0
 	for _, t := range topics {
-		if !svc.isOrdinary(t.Name) {
+		if _, waits := svc.changed[t.Name]; !waits && !svc.isOrdinary(t.Name) { // one that waits may be deleted by now
 			continue
 		}
 		svc.changed[t.Name] = svc.changed[t.Name] || registered

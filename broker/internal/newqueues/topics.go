@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"skylark/broker/internal/registry"
 	"skylark/broker/internal/stale"
@@ -138,7 +139,7 @@ func bestAddr(d *body.BrokerData) string {
 	return d.BrokerAddrs[slices.Min(slices.Collect(maps.Keys(d.BrokerAddrs)))]
 }
 
-// startGroupsOf gives offset 0 to the groups that have an offset in some of a topic's queues on a broker, and none here.
+// startGroupsOf gives the groups that have an offset in a topic on a broker offset 0 in the queues where they lack one here.
 func (svc *Service) startGroupsOf(other *body.BrokerData, name string, queues int32) error {
 	var list body.GroupList
 	resp, err := svc.call(other, codec.ReqQueryTopicConsumeByWho, &codec.TopicRequestHeader{Topic: name})
@@ -148,8 +149,8 @@ func (svc *Service) startGroupsOf(other *body.BrokerData, name string, queues in
 		return err
 	}
 	for _, group := range list.GroupList {
-		// A group that has read this topic, or a deleted one of its name, starts at the beginning anyway.
-		if insight.IsOwnGroup(group) || len(svc.o.Offsets.Offsets(group, name)) > 0 || svc.o.Stale.Consumed(group, name) {
+		// A group that has read a deleted topic of this name starts at the beginning anyway.
+		if insight.IsOwnGroup(group) || svc.hasAllOffsets(group, name) || svc.o.Stale.Consumed(group, name) {
 			continue
 		}
 		commits, err := svc.hasOffset(other, group, name, queues)
@@ -165,6 +166,14 @@ func (svc *Service) startGroupsOf(other *body.BrokerData, name string, queues in
 	return svc.createGroupsOf(other, slices.DeleteFunc(list.GroupList, func(group string) bool {
 		return len(svc.o.Offsets.Offsets(group, name)) == 0
 	}))
+}
+
+// hasAllOffsets reports whether a group has offsets in a topic here, and lacks none. One that has begun some queues while an
+// answer was missing would take the others for old.
+func (svc *Service) hasAllOffsets(group, name string) bool {
+	physical, _ := svc.ownQueues(name)
+	return len(svc.o.Offsets.Offsets(group, name)) > 0 &&
+		!svc.lacksOffset(stale.Subscriber{Group: group, Topic: name}, physical)
 }
 
 // createGroupsOf copies the missing groups from another broker, so that metrics and drains see their lag. It leaves out
@@ -230,12 +239,19 @@ func (svc *Service) oweBroadcastersOf(other *body.BrokerData, name string, since
 
 func (svc *Service) readersOn(other *body.BrokerData, h *insight.ReadersHeader) (theirs insight.Readers, err error) {
 	resp, err := svc.call(other, codec.ReqListReaders, h)
-	if client.IsResponse(err, codec.RespRequestCodeNotSupported) || client.IsResponse(err, codec.RespNoPermission) {
+	if client.IsResponse(err, codec.RespRequestCodeNotSupported) || isDenial(err) {
 		return theirs, nil // RocketMQ keeps no list, and with authorization it denies a request that it does not know
 	} else if err == nil {
 		err = json.Unmarshal(resp.Body, &theirs)
 	}
 	return theirs, err
+}
+
+// isDenial also knows the denials of RocketMQ's ACL 1.0, which have no response code of their own.
+func isDenial(err error) bool {
+	e, ok := errors.AsType[*client.ResponseError](err)
+	return ok && (e.Code == codec.RespNoPermission ||
+		e.Code == codec.RespSystemError && strings.Contains(e.Remark, "AclException"))
 }
 
 // listed returns the roster of a topic, or with "" of all.

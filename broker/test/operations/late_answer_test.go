@@ -1,0 +1,126 @@
+package operations_test
+
+import (
+	"context"
+	"log/slog"
+	"net"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	. "skylark/broker/internal/brokertest"
+	"skylark/client"
+	"skylark/codec"
+)
+
+// reachA restarts broker-b, which then reaches broker-a through dial.
+func (f *fleet) reachA(dial client.DialerFunc) {
+	a := f.a.Self.Addr.Text
+	f.b.Setup.Namesrv = client.DialerFunc(func(ctx context.Context, network, addr string) (net.Conn, error) {
+		if addr == a {
+			return dial(ctx, network, addr)
+		}
+		return f.setup.Network.Dial(ctx, addr)
+	})
+	f.b = f.b.Restart()
+	Elapse(time.Minute)
+}
+
+// spreadUnanswered gives broker-b the topic T with three messages in each of two queues. broker-a answers only in answer.
+func (f *fleet) spreadUnanswered() (answer func()) {
+	link := &cable{dial: f.setup.Network.Dial}
+	f.reachA(link.DialContext)
+	link.setCut(true)
+	f.b.CreateTopic("T", 2, 6)
+	f.b.SendN("T", 0, 3)
+	f.b.SendN("T", 1, 3)
+	Elapse(time.Second)
+	return func() {
+		link.setCut(false)
+		Elapse(15 * time.Second)
+	}
+}
+
+func TestAnswerBetweenAnOffsetQueryAndTheFirstPullSkipsNothing(t *testing.T) {
+	twoBrokers(t, "", func(f *fleet) {
+		f.beginOnA("pulls")
+		answer := f.spreadUnanswered()
+		require.Equal(f, []string{"m0", "m1", "m2"}, beginPullingAt(f, "pulls", 0, func(p *Peer) codec.QueueOffset {
+			answer()
+			var end codec.OffsetResponseHeader
+			require.NoError(f, codec.DecodeHeader(p.Call(codec.ReqGetMaxOffset,
+				&codec.GetMaxOffsetRequestHeader{Topic: "T"}, nil), &end))
+			return end.Offset
+		}))
+	})
+}
+
+func TestGroupThatBeginsOneQueueBeforeTheAnswerMissesNothingInTheOthers(t *testing.T) {
+	for name, prepare := range map[string]func(*fleet){
+		"the topic spreads":       func(*fleet) {},
+		"the topic is made again": func(f *fleet) { f.must("topic delete", "topic=T") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			twoBrokers(t, "initPopOffsetByCheckMsgInMem=false\n", func(f *fleet) {
+				f.beginOnA("pops")
+				prepare(f)
+				answer, all := f.spreadUnanswered(), []string{"m0", "m1", "m2"}
+				require.Equal(f, all, beginPopping(f, "pops", 0))
+				answer()
+				require.Equal(f, all, beginPopping(f, "pops", 1))
+			})
+		})
+	}
+}
+
+// ACL 1.0 denies with the code of any other exception.
+func TestRocketMQBrokerThatDeniesThisOneKeepsNoQuestionOpen(t *testing.T) {
+	twoBrokers(t, "initPopOffsetByCheckMsgInMem=false\n", func(f *fleet) {
+		f.must("topic delete", "topic=T")
+		var questions atomic.Int32
+		deny := func(_ *client.Conn, req *codec.Command) *codec.Command {
+			if req.Code == codec.ReqGetTopicConfig {
+				questions.Add(1)
+			}
+			return codec.NewResponse(req, codec.RespSystemError,
+				"org.apache.rocketmq.acl.common.AclException: No accessKey is configured")
+		}
+		f.reachA(func(context.Context, string, string) (net.Conn, error) {
+			near, far := net.Pipe()
+			client.NewConn(far, client.Options{Handler: deny, Log: slog.New(slog.DiscardHandler)})
+			return near, nil
+		})
+		f.b.CreateTopic("T", 1, 6)
+		f.b.SendN("T", 0, 3)
+		Elapse(time.Minute)
+		assert.EqualValues(f, 1, questions.Load())
+		require.Equal(f, []string{"m2"}, beginPopping(f, "new", 0))
+	})
+}
+
+func TestTopicThatIsDeletedDuringItsRegistrationLeavesNoPrecaution(t *testing.T) {
+	twoBrokers(t, "", func(f *fleet) {
+		f.b.HangUpAndStop()
+		var deletes atomic.Bool
+		s := f.b.Setup
+		s.Namesrv = client.DialerFunc(func(ctx context.Context, _, addr string) (net.Conn, error) {
+			conn, err := s.Network.Dial(ctx, addr)
+			return tapped{conn, func([]byte) {
+				if addr == fleetNamesrv && deletes.CompareAndSwap(true, false) {
+					_, err := f.b.Topics.Delete("Brief")
+					assert.NoError(f, err)
+				}
+			}}, err
+		})
+		f.b = Start(f, s)
+		Elapse(time.Minute + time.Second)
+		deletes.Store(true)
+		f.b.CreateTopic("Brief", 1, 6)
+		require.Nil(f, f.b.Topics.Get("Brief"))
+		Elapse(time.Minute)
+		require.Zero(f, f.b.Stale.UnansweredSince())
+	})
+}
