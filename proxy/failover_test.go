@@ -16,11 +16,12 @@ import (
 	"skylark/internal/shared/backend"
 )
 
-// addHungBroker registers a master that answers nothing. The channel gets each request but the proxy's probes.
+// addHungBroker registers a master that answers nothing. The channel gets each request but the proxy's probes and the
+// questions about topics, which the real brokers put too.
 func (s *system) addHungBroker(name string) <-chan *codec.Command {
 	arrived := make(chan *codec.Command, 100)
 	s.addMaster(name, func(_ *client.Conn, req *codec.Command) *codec.Command {
-		if req.Code != codec.ReqCheckClientConfig {
+		if req.Code != codec.ReqCheckClientConfig && req.Code != codec.ReqGetTopicConfig {
 			arrived <- req
 		}
 		return nil

@@ -44,7 +44,8 @@ func newService(t *testing.T, e *servicetest.Env) (*Service, *peers) {
 	horizons, err := horizon.Load(horizon.Options{Config: e.Config, FS: e.FS, Clock: e.Clock, Log: e.Log, Topics: e.Topics})
 	require.NoError(t, err)
 	require.NoError(t, horizons.Attach(e.Store))
-	newQueues := newqueues.New(newqueues.Options{Clock: e.Clock, Roster: e.Roster, Stale: e.Stale})
+	newQueues := newqueues.New(newqueues.Options{Clock: e.Clock, Self: e.Self, Topics: e.Topics, Roster: e.Roster,
+		Stale: e.Stale, Registrar: e.Registrar(nil)})
 	staticQueues := static.New(static.Options{Config: e.Config, Statics: e.Statics})
 	t.Cleanup(staticQueues.Close)
 	return New(Options{Roster: e.Roster, NewQueues: newQueues, StaticQueues: staticQueues,
