@@ -124,7 +124,7 @@ func NoteNoOffset(c reactor.Conn, group, topic string, id int32) {
 	})
 }
 
-// NotePulled records that the start of a clustering group without an offset has been checked on a connection.
+// NotePulled records that the start of a clustering group that has consumed nothing has been checked on a connection.
 func NotePulled(c reactor.Conn, group, topic string, id int32) {
 	changeStarts(c, func(st *Starts) {
 		st.mayGrow = true

@@ -39,44 +39,58 @@ func (svc *Service) NoteEnd(from clients.Peer, topic string, id int32, end codec
 	svc.lastEnds.Note(from, topic, id, end, svc.o.Clock.Millis())
 }
 
+// groupStart is where a clustering group begins a queue. No member that has found no offset may begin later.
+type groupStart struct {
+	at      codec.QueueOffset // the pull's own offset, unless the group has an offset or is owed messages
+	stored  bool              // at is the group's offset
+	unknown bool              // the pull would have to wait to find it
+}
+
+// groupStart reads the group's offset last, because another broker's answer stores offset 0 and then ends the debt.
+func (q *Pull) groupStart() groupStart {
+	o, h := &q.svc.o, &q.Header
+	start := groupStart{at: h.QueueOffset, unknown: o.MayOwe(q.group.Name, q.topic.Name)}
+	if start.unknown && q.MayWait {
+		if from, owed := o.OwedFrom(q.group.Name, q.topic.Name, h.QueueID); owed {
+			start.at = from
+		}
+		start.unknown = false
+	}
+	if at, ok := o.Offsets.Query(q.group.Name, q.topic.Name, h.QueueID); ok {
+		return groupStart{at: at, stored: true}
+	}
+	return start
+}
+
 // commitStart stores the end at which a clustering group begins a queue, for the member that takes the queue next. A group
 // that is owed earlier messages than those at the end or at its timestamp is reset to them, which reaches its consumer even
-// if an answer is lost. commitStart returns false if it would have to wait.
-func (q *Pull) commitStart() bool {
+// if an answer is lost. If the group has got an offset since the consumer's query, a push consumer goes on there.
+func (q *Pull) commitStart() (outcome pullOutcome, done bool) {
 	starts, o, h, group, topic := q.starts(), &q.svc.o, &q.Header, q.group.Name, q.topic.Name
 	if starts == nil {
-		return true
+		return outcome, false
 	}
 	id, at := q.position()
 	begins, atEnd := starts.BeginsGroup(group, topic, id, at)
 	if !begins || !atEnd && q.inEarlierSegment() || !q.runsAtMaster() ||
 		h.QueueOffset > o.Store.NextOffset(topic, h.QueueID) {
-		return true
+		return outcome, false
 	}
-	var from codec.QueueOffset
-	owed := o.MayOwe(group, topic)
-	if q.MayWait {
-		from, owed = q.owedEarlier()
-	}
-	// Another broker's answer stores offset 0 and then ends the debt. It may have come since the consumer's query.
-	if stored, ok := o.Offsets.Query(group, topic, h.QueueID); ok {
-		if stored != 0 || h.QueueOffset <= 0 {
-			return true
-		}
-		from, owed = 0, true
-	}
-	if owed && !q.MayWait {
+	start, queue := q.groupStart(), pop.GroupQueue{Topic: topic, Group: group, QueueID: h.QueueID}
+	late := start.at < h.QueueOffset
+	resets := late && (!start.stored || start.at == 0)
+	switch {
+	case late && start.stored && q.bringsNoOffset():
+		clients.NoteNoOffset(q.Conn, group, topic, id) // the answer can be lost
+		return q.goBackTo(start.at), true
+	case start.unknown || resets && !q.MayWait:
 		clients.NoteNoOffset(q.Conn, group, topic, id) // for the next run of this pull
-		return false
+		return pullWouldWait, true
+	case resets && o.Resets.Assign(queue, start.at, nil, o.Consumers.Get(group)) == nil:
+	case atEnd && !start.stored:
+		q.storeOffset(h.QueueOffset) // it also logs that the table is full
 	}
-	queue := pop.GroupQueue{Topic: topic, Group: group, QueueID: h.QueueID}
-	if owed && o.Resets.Assign(queue, from, nil, o.Consumers.Get(group)) == nil { // storeOffset logs that the table is full
-		return true
-	}
-	if atEnd {
-		q.storeOffset(h.QueueOffset)
-	}
-	return true
+	return outcome, false
 }
 
 // resumeStart leads back a clustering push consumer that may have found the end on another connection, for example before a
@@ -84,33 +98,40 @@ func (q *Pull) commitStart() bool {
 // stored. An answer can be lost, so the queue counts as begun only when a pull needs no correction.
 func (q *Pull) resumeStart() (outcome pullOutcome, done bool) {
 	o, h, group, topic := &q.svc.o, &q.Header, q.group.Name, q.topic.Name
-	if !q.hasConsumedNothing() {
+	if !q.bringsNoOffset() {
 		return outcome, false
+	} else if at, ok := o.Offsets.Query(group, topic, h.QueueID); ok && at != 0 {
+		return outcome, false // clients also leave out their offsets at a broker that they take for a slave
 	}
 	id, _ := q.position()
 	if starts := q.starts(); starts != nil && starts.Pulled(group, topic, id) {
 		return outcome, false
 	}
-	if o.MayOwe(group, topic) && h.QueueOffset <= o.Store.NextOffset(topic, h.QueueID) { // the end may be an old master's
-		if !q.MayWait {
+	if h.QueueOffset <= o.Store.NextOffset(topic, h.QueueID) { // the end may be an old master's
+		if start := q.groupStart(); start.unknown {
 			return pullWouldWait, true
-		} else if from, owed := q.owedEarlier(); owed {
-			q.refused = true
-			return q.moveTo(from, store.GetNoMatchedMessage), true
+		} else if start.at < h.QueueOffset {
+			return q.goBackTo(start.at), true
 		}
 	}
 	clients.NotePulled(q.Conn, group, topic, id)
 	return outcome, false
 }
 
-// hasConsumedNothing reports whether a pull at the master comes from a clustering push consumer that starts at the end, and
-// neither it nor its group has an offset in the queue.
-func (q *Pull) hasConsumedNothing() bool {
+// goBackTo answers with an earlier offset, at which the consumer goes on without dropping the messages that it holds.
+func (q *Pull) goBackTo(at codec.QueueOffset) pullOutcome {
+	q.refused = true
+	return q.moveTo(at, store.GetNoMatchedMessage)
+}
+
+// bringsNoOffset reports whether a pull at the master comes from a clustering push consumer that starts at the end, and
+// has no offset to commit.
+func (q *Pull) bringsNoOffset() bool {
 	if q.Header.SysFlag&codec.PullFlagCommitOffset != 0 || q.isLite() || q.relayed() || q.inEarlierSegment() {
 		return false
 	}
 	members := q.svc.o.Consumers.Get(q.group.Name)
-	if members == nil || members.Broadcasting() || !q.findsNoOffset() {
+	if members == nil || members.Broadcasting() || !q.runsAtMaster() {
 		return false
 	}
 	_, from := members.Type()
@@ -122,24 +143,9 @@ func (q *Pull) runsAtMaster() bool {
 	return q.longPoll && !q.Mirror && !q.Header.Physical && !q.svc.o.Self.IsSlave()
 }
 
-// findsNoOffset reports whether a running consumer pulls, at the master, a queue in which its group has no offset.
-func (q *Pull) findsNoOffset() bool {
-	if !q.runsAtMaster() {
-		return false
-	}
-	_, stored := q.svc.o.Offsets.Query(q.group.Name, q.topic.Name, q.Header.QueueID)
-	return !stored
-}
-
 // inEarlierSegment reports whether the pull reads a part of a static topic's queue that holds no offsets.
 func (q *Pull) inEarlierSegment() bool {
 	return q.static.queue != nil && q.static.segment() != q.static.queue.Last()
-}
-
-// owedEarlier returns the offset from which the group is owed the queue, if that lies before the pull's. It may wait.
-func (q *Pull) owedEarlier() (from codec.QueueOffset, owed bool) {
-	from, ok := q.svc.o.OwedFrom(q.group.Name, q.topic.Name, q.Header.QueueID)
-	return from, ok && from < q.Header.QueueOffset
 }
 
 // placeLite answers a broadcasting lite pull consumer that has no position with the offset at which it must go on. It sends

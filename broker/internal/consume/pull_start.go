@@ -40,8 +40,8 @@ func (q *Pull) correctStart() (outcome pullOutcome, done bool) {
 			return outcome, true
 		}
 	}
-	if !q.commitStart() {
-		return pullWouldWait, true
+	if outcome, done = q.commitStart(); done {
+		return outcome, true
 	} else if outcome, done = q.resumeStart(); done {
 		return outcome, true
 	}
@@ -188,8 +188,7 @@ func (q *Pull) beginBroadcast(starts *clients.Starts, members *conn.Consumers) (
 	}
 	// After a read from the noted end, a repeated pull would look like the next one. Push consumers are known to follow.
 	if start < q.Header.QueueOffset || start < q.requested && clients.Reported(q.Conn, group, topic).Started > 0 {
-		q.refused = true
-		return q.moveTo(start, store.GetNoMatchedMessage), true
+		return q.goBackTo(start), true
 	}
 	q.svc.noteBegun(starts, group, q.reader(), q.isMember(members))
 	q.noteLacksOffset(pull, members)

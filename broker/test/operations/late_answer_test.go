@@ -124,3 +124,57 @@ func TestTopicThatIsDeletedDuringItsRegistrationLeavesNoPrecaution(t *testing.T)
 		require.Zero(f, f.b.Stale.UnansweredSince())
 	})
 }
+
+// hearNoOffset returns the connection of a push consumer that has been told that its group has no offset in queue 0.
+func hearNoOffset(f *fleet, group string) *Peer {
+	member := subscribe(f, Consumer(f, group, 1, "T *"), 0)
+	require.Equal(f, codec.RespQueryNotFound, member.Call(codec.ReqQueryConsumerOffset, &codec.QueryConsumerOffsetRequestHeader{
+		ConsumerGroup: group, Topic: "T", SetZeroIfNotFound: new(false)}, nil).Code)
+	return member
+}
+
+// nextAfter returns where a consumer goes on after its polls of queue 0.
+func nextAfter(member *Peer, group string, polls ...codec.QueueOffset) (next codec.QueueOffset) {
+	for _, at := range polls {
+		_, h := member.Pulled(member.Do(pollAt(group, 0, at)))
+		next = h.NextBeginOffset
+	}
+	return next
+}
+
+func TestAnswerBeforeAFirstPullOnAnotherConnectionSkipsNothing(t *testing.T) {
+	for name, tc := range map[string]struct {
+		polls []codec.QueueOffset
+		want  codec.QueueOffset
+	}{
+		"it pulls at the end":      {[]codec.QueueOffset{3}, 0},
+		"the first answer is lost": {[]codec.QueueOffset{3, 3}, 0},
+		"it has followed":          {[]codec.QueueOffset{3, 0, 3}, 3},
+	} {
+		t.Run(name, func(t *testing.T) {
+			twoBrokers(t, "", func(f *fleet) {
+				f.beginOnA("G")
+				answer := f.spreadUnanswered()
+				member := hearNoOffset(f, "G")
+				member.AskEnd()
+				member.Close()
+				answer()
+				require.Equal(f, tc.want, nextAfter(subscribe(f, Consumer(f, "G", 1, "T *"), 0), "G", tc.polls...))
+			})
+		})
+	}
+}
+
+// Members that start together may both take a queue, and the first then drops what it has pulled.
+func TestMemberThatIsOvertakenAtItsStartBeginsWhereTheOtherHas(t *testing.T) {
+	withOldTopic(t, func(f *fleet) {
+		first, second := hearNoOffset(f, "new"), hearNoOffset(f, "new")
+		first.AskEnd()
+		require.EqualValues(f, 2, nextAfter(first, "new", 2))
+		f.b.SendN("T", 0, 3)
+		second.AskEnd()
+		require.EqualValues(f, 2, nextAfter(second, "new", 5))
+		require.EqualValues(f, 2, nextAfter(second, "new", 5), "the first answer was lost")
+		require.EqualValues(f, 5, nextAfter(second, "new", 2, 5))
+	})
+}
