@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"maps"
 	"net"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -247,6 +249,15 @@ func (e *ResponseError) Wording() error {
 func IsResponse(err error, code int) bool {
 	var re *ResponseError
 	return errors.As(err, &re) && re.Code == code
+}
+
+// IsDenial tells whether err is an answer of access control. RocketMQ's ACL 1.0 has no response code of its own, so its
+// denials are known by their text.
+func IsDenial(err error) bool {
+	re, ok := errors.AsType[*ResponseError](err)
+	return ok && (re.Code == codec.RespNoPermission || re.Code == codec.RespSystemError && slices.ContainsFunc(
+		[]string{"AclException", "No accessKey", "check signature failed", "has no permission"},
+		func(phrase string) bool { return strings.Contains(re.Remark, phrase) }))
 }
 
 // Check makes an answer other than SUCCESS a *ResponseError.

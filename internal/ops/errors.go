@@ -54,18 +54,13 @@ func KindOf(err error) Kind {
 		return Failed
 	}
 	switch resp.Code {
-	case codec.RespNoPermission:
-		return Denied
 	case codec.RespTopicNotExist, codec.RespSubscriptionGroupNotExist, codec.RespQueryNotFound:
 		return NotFound
 	case codec.RespInvalidParameter, codec.RespMessageIllegal:
 		return Invalid
 	}
-	// ACL 1.0 has no response code of its own.
-	for _, phrase := range []string{"AclException", "No accessKey", "check signature failed", "has no permission"} {
-		if strings.Contains(resp.Remark, phrase) {
-			return Denied
-		}
+	if client.IsDenial(err) {
+		return Denied
 	}
 	return Failed
 }

@@ -210,12 +210,10 @@ func isRefusal(err error) bool {
 		return false
 	}
 	switch e.Code {
-	case codec.RespNoPermission, codec.RespRequestCodeNotSupported, codec.RespTopicNotExist,
-		codec.RespSubscriptionGroupNotExist:
+	case codec.RespRequestCodeNotSupported, codec.RespTopicNotExist, codec.RespSubscriptionGroupNotExist:
 		return true
 	}
-	return e.Code == codec.RespSystemError && // of ACL 1.0
-		(strings.Contains(e.Remark, "AclException") || strings.Contains(e.Remark, "has no permission"))
+	return client.IsDenial(err)
 }
 
 // queueKey names a queue of the source.

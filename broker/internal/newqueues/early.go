@@ -20,7 +20,7 @@ func (p *peer) openEarly(since int64) { p.early = min(cmp.Or(p.early, since), si
 // askForEarly leaves a broker that has failed to the next tick, since it would delay each new topic.
 func (svc *Service) askForEarly(aboutTopic, periodic bool) (failure error) {
 	for name, p := range svc.peers {
-		if aboutTopic && p.up && p.data.Cluster == svc.o.Config.Broker().BrokerClusterName {
+		if aboutTopic && svc.isUpInCluster(p) {
 			p.openEarly(svc.o.Clock.Millis() - newFor.Milliseconds())
 		}
 		if p.early == 0 || !p.up || p.silent && !periodic {

@@ -25,6 +25,10 @@ type peer struct {
 	data    *body.BrokerData
 }
 
+func (svc *Service) isUpInCluster(p *peer) bool {
+	return p.up && p.data.Cluster == svc.o.Config.Broker().BrokerClusterName
+}
+
 type progress int
 
 const (
@@ -85,7 +89,7 @@ func (svc *Service) askPeer(name string, other *body.BrokerData, aboutAbsence, s
 		since, p.absence = min(since, svc.absence.since), max(p.absence, asked)
 	}
 	err := svc.awaitGroupsOf(other, since)
-	if err != nil && !client.IsResponse(err, codec.RespNoPermission) {
+	if err != nil && !client.IsDenial(err) {
 		return err
 	}
 	p.openEarly(since)

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"skylark/broker/internal/registry"
 	"skylark/broker/internal/stale"
@@ -98,15 +97,15 @@ type host struct {
 // hostsIn returns the other brokers of a route by name, and the rest of this cluster. A route does not prove that one of
 // those lacks the topic: it may have been registering again, or the listing may have come from another name server.
 func (svc *Service) hostsIn(route *body.TopicRouteData) map[string]host {
-	own, hosts := svc.o.Config.Broker(), map[string]host{}
+	self, hosts := svc.o.Config.Broker().BrokerName, map[string]host{}
 	for name, p := range svc.peers {
-		if p.up && p.data.Cluster == own.BrokerClusterName {
+		if svc.isUpInCluster(p) {
 			hosts[name] = host{BrokerData: p.data}
 		}
 	}
 	for _, q := range route.QueueDatas {
 		i := slices.IndexFunc(route.BrokerDatas, func(d *body.BrokerData) bool { return d.BrokerName == q.BrokerName })
-		if i >= 0 && q.BrokerName != own.BrokerName && len(route.BrokerDatas[i].BrokerAddrs) > 0 {
+		if i >= 0 && q.BrokerName != self && len(route.BrokerDatas[i].BrokerAddrs) > 0 {
 			hosts[q.BrokerName] = host{route.BrokerDatas[i], q}
 		}
 	}
@@ -239,19 +238,12 @@ func (svc *Service) oweBroadcastersOf(other *body.BrokerData, name string, since
 
 func (svc *Service) readersOn(other *body.BrokerData, h *insight.ReadersHeader) (theirs insight.Readers, err error) {
 	resp, err := svc.call(other, codec.ReqListReaders, h)
-	if client.IsResponse(err, codec.RespRequestCodeNotSupported) || isDenial(err) {
+	if client.IsResponse(err, codec.RespRequestCodeNotSupported) || client.IsDenial(err) {
 		return theirs, nil // RocketMQ keeps no list, and with authorization it denies a request that it does not know
 	} else if err == nil {
 		err = json.Unmarshal(resp.Body, &theirs)
 	}
 	return theirs, err
-}
-
-// isDenial also knows the denials of RocketMQ's ACL 1.0, which have no response code of their own.
-func isDenial(err error) bool {
-	e, ok := errors.AsType[*client.ResponseError](err)
-	return ok && (e.Code == codec.RespNoPermission ||
-		e.Code == codec.RespSystemError && strings.Contains(e.Remark, "AclException"))
 }
 
 // listed returns the roster of a topic, or with "" of all.

@@ -80,11 +80,12 @@ func TestGroupThatBeginsOneQueueBeforeTheAnswerMissesNothingInTheOthers(t *testi
 func TestRocketMQBrokerThatDeniesThisOneKeepsNoQuestionOpen(t *testing.T) {
 	twoBrokers(t, "initPopOffsetByCheckMsgInMem=false\n", func(f *fleet) {
 		f.must("topic delete", "topic=T")
-		var questions atomic.Int32
+		var questions, requests atomic.Int32
 		deny := func(_ *client.Conn, req *codec.Command) *codec.Command {
 			if req.Code == codec.ReqGetTopicConfig {
 				questions.Add(1)
 			}
+			requests.Add(1)
 			return codec.NewResponse(req, codec.RespSystemError,
 				"org.apache.rocketmq.acl.common.AclException: No accessKey is configured")
 		}
@@ -97,6 +98,9 @@ func TestRocketMQBrokerThatDeniesThisOneKeepsNoQuestionOpen(t *testing.T) {
 		f.b.SendN("T", 0, 3)
 		Elapse(time.Minute)
 		assert.EqualValues(f, 1, questions.Load())
+		requests.Store(0)
+		Elapse(time.Minute)
+		assert.Zero(f, requests.Load(), "the question about the restart is closed too")
 		require.Equal(f, []string{"m2"}, beginPopping(f, "new", 0))
 	})
 }
