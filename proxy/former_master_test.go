@@ -136,6 +136,13 @@ func TestNewProxySendsNoNamespaceToTheSharedTopic(t *testing.T) {
 			shadowed, err := c.Shadowed(t.Context(), "T", "other%T")
 			require.NoError(t, err)
 			require.False(t, shadowed)
+
+			_, err = c.Shadowed(t.Context(), "T", "live%T")
+			require.ErrorContains(t, err, "create the topic on another broker")
+			s.addTopic("b", "live%T", "MIXED")
+			c.ReloadTopic(t.Context(), "live%T")
+			shadowed, err = c.Shadowed(t.Context(), "T", "live%T")
+			require.True(t, shadowed, err)
 		})
 	}
 }

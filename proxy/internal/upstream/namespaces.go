@@ -73,7 +73,8 @@ func (c *Cluster) namespaceHas(ctx context.Context, topic string) (bool, error) 
 		return none, final, err
 	})
 	if err != nil || w == final {
-		return false, resperr.Newf(codec.RespServiceNotAvailable, "no broker of topic %s is available", topic)
+		return false, resperr.Newf(codec.RespServiceNotAvailable, "no broker of topic %s is available; "+
+			"if its brokers are gone for good, create the topic on another broker", topic)
 	}
 	c.isolated.Delete(topic)
 	return false, nil
