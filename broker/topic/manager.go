@@ -391,8 +391,11 @@ func (m *Manager) check(c *body.TopicConfig, minQueues int32) error {
 	if m.live.Load().ValidateSystemTopic && m.IsSystem(c.TopicName) || codec.IsReplicationTopic(c.TopicName) {
 		return wording.Wrapf(ErrSystem, "The topic[%s] is conflict with system topic.", c.TopicName)
 	}
+	// RocketMQ allows any numbers, so a data directory may bring others. The topic's other settings can still be changed.
+	old := m.Get(c.TopicName)
+	kept := old != nil && old.Config.ReadQueueNums == c.ReadQueueNums && old.Config.WriteQueueNums == c.WriteQueueNums
 	for name, n := range map[string]int32{"readQueueNums": c.ReadQueueNums, "writeQueueNums": c.WriteQueueNums} {
-		if n < minQueues || n > MaxQueueNums {
+		if !kept && (n < minQueues || n > MaxQueueNums) {
 			return wording.Wrapf(ErrInvalid, "%s %d of topic %s not in [%d, %d]", name, n, c.TopicName, minQueues, MaxQueueNums)
 		}
 	}

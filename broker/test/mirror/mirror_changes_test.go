@@ -351,3 +351,16 @@ func TestMirrorOfAnEarlierReleaseFetchesItsLostTimersAndFollowsAReset(t *testing
 		require.Equal(t, []string{"delay a", "timer a"}, Texts(target.All("T", 1)))
 	})
 }
+
+// RocketMQ allows such a topic, so a data directory may bring one.
+func TestPromotionFencesATopicWithoutWriteQueues(t *testing.T) {
+	TwoSites(t, "", func(t *testing.T, source, target *Site) {
+		c := source.Topics.Get("T").Config
+		c.WriteQueueNums, c.Perm = 0, codec.PermRead
+		require.NoError(t, source.Topics.UpdateStatic(c))
+		target.Mirror(source.Creation())
+		target.Mirror(insight.MirrorChange{Action: insight.PromoteMirror})
+		require.Contains(t, source.Send("T", 0, "", []byte("m")).Remark, "has moved to another cluster")
+		target.MustSend("T", 0, "", "m")
+	})
+}
