@@ -201,3 +201,21 @@ func TestLateSlaveUndoesNoChangeOfAUser(t *testing.T) {
 	require.ErrorContains(t, s.route(p, bob), "UNAUTHORIZED", "the old password")
 	require.NoError(t, s.route(p, changed))
 }
+
+func TestNamespaceLeavesTheSharedTopicThoughItsBrokerFailsBeforeALookup(t *testing.T) {
+	t.Parallel()
+	s := newSystem(t, "")
+	s.addBroker("b", "")
+	s.addTopic("b", "T", "MIXED")
+	c := s.addProxy("").Cluster()
+	shadowed, err := c.Shadowed(t.Context(), "T", "live%T")
+	require.NoError(t, err)
+	require.False(t, shadowed)
+	s.addTopic("a", "live%T", "MIXED")
+	s.stopBroker("a")
+	s.eventually(func() bool {
+		_, err = c.Shadowed(t.Context(), "T", "live%T")
+		return err != nil
+	})
+	require.ErrorContains(t, err, "no broker of topic live%T is available")
+}

@@ -65,6 +65,7 @@ func (c *Cluster) namespaceHas(ctx context.Context, topic string) (bool, error) 
 		if brokers == nil {
 			return false, err
 		}
+		c.isolated.Store(strings.Clone(topic), brokers) // so that loadShared drops an earlier answer
 	}
 	_, w, err := askBest(c, brokers, func(via *client.Client, _, addr string) (none struct{}, _ weight, err error) {
 		if _, err = via.TopicConfig(ctx, addr, topic); Code(err) == codec.RespTopicNotExist {
