@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"io"
+	"slices"
 	"strings"
 	"syscall"
 
@@ -41,6 +42,9 @@ func notFoundf(format string, args ...any) error {
 }
 
 func unknownName(what, name string, known []string) error {
+	if slices.Contains(known, name) {
+		return notFoundf("%s %q does not exist on the selected brokers", what, name)
+	}
 	return notFoundf("%s %q does not exist%s", what, name, nearest.HintText(name, known))
 }
 

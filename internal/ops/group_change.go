@@ -132,7 +132,7 @@ func (s *Session) UpdateGroup(ctx context.Context, spec *GroupSpec) (*Plan, erro
 	if err != nil {
 		return nil, err
 	}
-	return planEach(s, configs, spec, s.planGroup)
+	return planUpdate(s, spec.Name, spec.Brokers, configs, spec, s.planGroup)
 }
 
 // DeleteGroupArgs name a group to delete.

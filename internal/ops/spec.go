@@ -35,6 +35,18 @@ func planCreation[S, C any](s *Session, configs []Answer[*C], spec *S, plan plan
 	return planEach(s, configs, spec, plan)
 }
 
+// planUpdate changes what exists. It warns of the brokers that the user has named and that lack the topic or group.
+func planUpdate[S, C any](s *Session, name string, brokers []string, configs []Answer[*C], spec *S, plan planner[S, C],
+) (*Plan, error) {
+	p, err := planEach(s, configs, spec, plan)
+	for _, broker := range brokers {
+		if err == nil && !slices.ContainsFunc(configs, func(r Answer[*C]) bool { return r.Broker.Name == broker }) {
+			s.warnf("%s does not exist on %s; use create to add it there", name, broker)
+		}
+	}
+	return p, err
+}
+
 // mastersNamed selects the masters of some broker names, or with none all.
 func (s *Session) mastersNamed(names []string) Selector {
 	if len(names) == 0 {

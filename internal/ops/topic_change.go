@@ -233,7 +233,7 @@ func (s *Session) UpdateTopic(ctx context.Context, a *TopicUpdate) (*Plan, error
 	if err != nil {
 		return nil, err
 	}
-	return planEach(s, configs, spec, s.topicPlanner(ctx))
+	return planUpdate(s, spec.Name, spec.Brokers, configs, spec, s.topicPlanner(ctx))
 }
 
 // DeleteTopic deletes a topic with its messages.

@@ -26,3 +26,16 @@ func TestChangeOfAWholeTopicWarnsOfABrokerThatIsDown(t *testing.T) {
 		})
 	}
 }
+
+func TestUpdateNamesTheBrokersThatLackItsSubject(t *testing.T) {
+	twoBrokers(t, "", func(f *fleet) {
+		f.must("topic update", "topic=T brokers=broker-a,broker-b queues=2")
+		require.Equal(f, "T does not exist on broker-b; use create to add it there", f.warnings())
+		f.fails("topic update", "topic=T brokers=broker-b queues=2", `topic "T" does not exist on the selected brokers`)
+		f.must("group update", "group=g brokers=broker-a,broker-b maxRetries=3")
+		require.Equal(f, "g does not exist on broker-b; use create to add it there", f.warnings())
+		f.fails("group update", "group=g brokers=broker-b maxRetries=3", `group "g" does not exist on the selected brokers`)
+		f.must("topic update", "topic=T queues=3")
+		require.Empty(f, f.warnings())
+	})
+}

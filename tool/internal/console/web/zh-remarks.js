@@ -27,6 +27,7 @@ export default {
   "an expression or a text has at most {} bytes": '表达式或文本最多 {} 字节',
   "name server {}": 'NameServer {}',
   "{} {} does not exist{}": '{} {} 不存在{}',
+  "{} {} does not exist on the selected brokers": '{} {} 在所选的 Broker 上不存在',
   "the {} is missing": '缺少 {}',
   "{} has no master": '{} 没有主节点',
   "set {}={}": '设置 {}={}',

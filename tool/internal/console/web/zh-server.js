@@ -21,6 +21,7 @@ export default {
   "the lag leaves out {}, which is down": '堆积量不包含 {}：该 Broker 已宕机',
   "the lag leaves out the older messages of {} on {}, which is down or lacks the topic": '堆积量不包含 {} 在 {} 上更早的消息：该 Broker 已宕机或缺少该主题',
   "nothing was changed, because a broker is missing; select the others one by one to go on without it": '有 Broker 不可用，未做任何更改；如需跳过它，请逐个选择其他 Broker',
+  "{} does not exist on {}; use create to add it there": '{} 在 {} 上不存在；请通过创建把它加到那里',
   "it exists on {} with other settings; use update to {}": '它已存在于 {} 且设置不同；请通过修改来执行：{}',
 
   // Input
