@@ -61,6 +61,71 @@ func TestTierBacksOffAndListsNothing(t *testing.T) {
 	f(func(b *testBucket) *atomic.Bool { return &b.unanswered })
 }
 
+// The work between two attempts to delete a log file succeeds, because it does not need what fails.
+func TestArchiveFailsForAsLongAsItHoldsALogFile(t *testing.T) {
+	const interval = 2 * time.Minute
+	expiring := func(o *Options, _ *testBucket) { o.DeleteAtAnyHour, o.CleanResourceInterval = true, interval }
+	requireFailing := func(s archived, key, cause string, between func()) {
+		s.wait(interval)
+		for range 3 * interval / (5 * time.Second) {
+			between()
+			s.wait(5 * time.Second)
+			require.Contains(s.t, s.RuntimeInfo()[key], cause)
+		}
+		require.Zero(s.t, s.MinPhyOffset())
+	}
+	f := func(name string, compact bool, run func(s archived)) {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) { run(openArchived(t, vfs.NewMem(), "/s", compact, expiring)) })
+		})
+	}
+	unreadable := func(s archived, between func()) {
+		s.bucket.denyingReads.Store(true)
+		requireFailing(s, "tieredState", "AccessDenied", between)
+		s.bucket.denyingReads.Store(false)
+		s.wait(interval)
+		require.NotZero(s.t, s.MinPhyOffset())
+		require.Equal(s.t, "ready", s.RuntimeInfo()["tieredState"])
+	}
+	f("idle master", tiering, func(s archived) {
+		s.fill("T", "a", 60)
+		unreadable(s, func() {})
+	})
+	f("master that uploads", tiering, func(s archived) {
+		s.fill("T", "a", 60)
+		unreadable(s, func() { s.set("U", "k", "v") })
+	})
+	f("slave", tiering, func(s archived) {
+		master := openArchived(s.t, s.options.FS, "/m", tiering)
+		master.fill("T", "a", 60)
+		s.copyLog(master)
+		unreadable(s, func() {})
+	})
+	f("local archive", compacting, func(s archived) {
+		s.fill("T", "a", 60)
+		require.True(s.t, s.expire())
+		s.bucket.refusing.Store(true)
+		first := s.set("T", "first", "v")
+		s.fill("T", "b", 60)
+		s.wait(interval)
+		for range 3 * interval / (5 * time.Second) {
+			s.wait(5 * time.Second)
+			require.Contains(s.t, s.RuntimeInfo()["compactedState"], "SlowDown")
+		}
+		require.LessOrEqual(s.t, s.MinPhyOffset(), first.PhyOffset)
+	})
+	f("file that is no longer due", tiering, func(s archived) {
+		s.fill("T", "a", 60)
+		s.bucket.denyingReads.Store(true)
+		requireFailing(s, "tieredState", "AccessDenied", func() {})
+		o := s.options
+		o.FileReservedTime = 72 * time.Hour
+		s.Reconfigure(o)
+		s.wait(2 * interval)
+		require.Equal(s.t, "ready", s.RuntimeInfo()["tieredState"])
+	})
+}
+
 func TestFailedDeletionsAreRepeatedWithoutAListing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := openArchived(t, vfs.NewMem(), "/s", tiering, reserving(time.Minute))

@@ -33,6 +33,7 @@ type testBucket struct {
 	down atomic.Bool
 	// refusing fails each change at once; unanswered fails it after it was made.
 	refusing, unanswered atomic.Bool
+	denyingReads         atomic.Bool // fails each read at once
 	observe              atomic.Pointer[func(op, name string)]
 	listed               atomic.Pointer[func()] // runs before the next listing returns
 }
@@ -68,6 +69,9 @@ func (b *testBucket) change(do func() error) error {
 }
 
 func (b *testBucket) ReadAt(ctx context.Context, name string, dst []byte, offset int64) error {
+	if b.denyingReads.Load() {
+		return errors.New("AccessDenied")
+	}
 	return cmp.Or(b.begin(ctx, "read", name), b.Dir.ReadAt(ctx, name, dst, offset))
 }
 

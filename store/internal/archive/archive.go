@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -134,6 +135,7 @@ type Archive struct {
 	listed, tidied  time.Time
 	relists         int // periodic listings since this broker became a slave
 	backOff         backOff
+	unsecured       unsecured
 	markers         map[string]bool // objects other than segments
 	uploads         map[base.QueueKey]*upload
 	lagging         bool  // the last round of uploads was long
@@ -261,12 +263,12 @@ func (a *Archive) do(job func() error) error {
 	a.work.Lock()
 	defer a.work.Unlock()
 	err := a.paced(job)
-	switch {
+	switch failure := cmp.Or(err, a.holdingLog()); {
 	case a.ctx.Err() != nil:
-	case err == nil && a.failure.Swap(nil) != nil:
+	case failure == nil && a.failure.Swap(nil) != nil:
 		a.local.Log.Info("archive works again", "archive", a.Kind())
-	case err != nil && a.failure.Swap(&err) == nil:
-		a.local.Log.Error("archive fails, log files are kept until it works", "archive", a.Kind(), "err", err)
+	case failure != nil && a.failure.Swap(&failure) == nil:
+		a.local.Log.Error("archive fails, log files are kept until it works", "archive", a.Kind(), "err", failure)
 	}
 	return err
 }

@@ -121,6 +121,7 @@ func (a *Archive) secureOnce(end int64, last *atomic.Pointer[securedLog]) error 
 			return nil
 		}
 		err := a.secure(to.logPosition)
+		a.unsecured = unsecured{err, a.local.Clock.Now()}
 		if err == nil {
 			a.verified.Clear()
 			last.Store(&to)

@@ -43,6 +43,21 @@ func (a *Archive) paced(job func() error) error {
 	return err
 }
 
+// unsecured is the result of the last attempt to secure a log file.
+type unsecured struct {
+	cause error
+	at    time.Time
+}
+
+// holdingLog returns why that attempt has failed, until the next one is overdue. The rounds between two attempts may not
+// need the requests that fail, so their success does not show that the archive works. The caller holds work.
+func (a *Archive) holdingLog() error {
+	if a.local.Clock.Now().Sub(a.unsecured.at) > a.local.Live().CleanResourceInterval+time.Minute {
+		a.unsecured.cause = nil // no log file is due any more
+	}
+	return a.unsecured.cause
+}
+
 // uncertainSegments are those whose upload or deletion has failed. The catalog lacks them, but the bucket may have them.
 type uncertainSegments struct {
 	mu       sync.Mutex
