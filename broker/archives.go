@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"net/url"
 	"path"
 	"time"
 
@@ -14,6 +13,7 @@ import (
 	"skylark/broker/internal/tasks"
 	"skylark/codec"
 	"skylark/internal/objstore"
+	"skylark/internal/shared/storeconf"
 	"skylark/store"
 )
 
@@ -45,7 +45,7 @@ func (b *Broker) tierOptions() (_ *store.ArchiveOptions, err error) {
 		}
 		return nil, nil
 	}
-	prefix := path.Join("skylark", url.PathEscape(bc.BrokerClusterName), url.PathEscape(bc.BrokerName))
+	remote := storeconf.Tier(c, bc)
 	o := &store.ArchiveOptions{Policy: b.tierPolicy, StopAtLoss: b.stopsAtLoss, Wanted: func() bool { return true },
 		SegmentBytes: min(c.TieredStoreGroupCommitSize, maxTieredSegmentBytes),
 		TidyInterval: tasks.Millis(c.TieredStoreDeleteFileInterval)}
@@ -58,14 +58,11 @@ func (b *Broker) tierOptions() (_ *store.ArchiveOptions, err error) {
 	}
 	switch {
 	case c.ObjectStoreEndpoint == "":
-		o.Bucket = objstore.Dir{FS: b.o.FS, Clock: b.o.Clock, Root: path.Join(c.TieredStoreFilePath, prefix)}
+		o.Bucket = objstore.Dir{FS: b.o.FS, Clock: b.o.Clock, Root: path.Join(c.TieredStoreFilePath, remote.Prefix)}
 	case b.o.OpenBucket == nil:
 		err = errors.New("broker: objectStoreEndpoint needs the skylark program; an embedded broker takes tieredStoreFilePath")
 	default:
-		o.Bucket, err = b.o.OpenBucket(objstore.Remote{Endpoint: c.ObjectStoreEndpoint, Region: c.ObjectStoreRegion,
-			Bucket: c.ObjectStoreBucket, Prefix: prefix, AccessKey: c.ObjectStoreAccessKey, SecretKey: c.ObjectStoreSecretKey,
-			Addressing: c.ObjectStoreAddressing, TrustCertPath: c.ObjectStoreTrustCertPath,
-			Timeout: tasks.Millis(c.ObjectStoreTimeoutMillis)})
+		o.Bucket, err = b.o.OpenBucket(remote)
 	}
 	return o, err
 }

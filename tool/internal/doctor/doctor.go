@@ -63,7 +63,7 @@ func Run(ctx context.Context, set *config.Set, c *client.Client) []Finding {
 		store = append(store, failure("settings", err, ""))
 	}
 	return slices.Concat(store, limits(set), directories(set), []Finding{uring(set)}, clocks(set),
-		failover(set), advertised(set), Reach(ctx, set, c))
+		failover(set), tier(ctx, set), advertised(set), Reach(ctx, set, c))
 }
 
 func limits(set *config.Set) (all []Finding) {
