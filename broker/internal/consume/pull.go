@@ -51,6 +51,8 @@ type Origin struct {
 	hasReport bool
 	// lacksOffset marks a broadcaster's first pull. It is not parked, since the consumer stores an offset only after an answer.
 	lacksOffset bool
+	// bringsOffset says that the client sent an offset to commit. A postponed or translated pull may have lost that flag.
+	bringsOffset bool
 	// awaited is the entry on the roster that it has waited for.
 	awaited *roster.Entry
 }
@@ -137,6 +139,7 @@ func (q *Pull) Release() {
 func (svc *Service) Pull(q *Pull) bool {
 	q.svc, q.first, q.requested = svc, true, q.Header.QueueOffset
 	q.longPoll = q.Header.SysFlag&codec.PullFlagSuspend != 0
+	q.bringsOffset = q.bringsOffset || q.Header.SysFlag&codec.PullFlagCommitOffset != 0
 	st, known := q.Conn.Context().(*clients.Session)
 	if known {
 		q.beginAt(st)

@@ -127,7 +127,7 @@ func (q *Pull) goBackTo(at codec.QueueOffset) pullOutcome {
 // bringsNoOffset reports whether a pull at the master comes from a clustering push consumer that starts at the end, and
 // has no offset to commit.
 func (q *Pull) bringsNoOffset() bool {
-	if q.Header.SysFlag&codec.PullFlagCommitOffset != 0 || q.isLite() || q.relayed() || q.inEarlierSegment() {
+	if q.bringsOffset || q.isLite() || q.relayed() || q.inEarlierSegment() || codec.IsRetryTopic(q.topic.Name) {
 		return false
 	}
 	members := q.svc.o.Consumers.Get(q.group.Name)

@@ -182,3 +182,18 @@ func TestMemberThatIsOvertakenAtItsStartBeginsWhereTheOtherHas(t *testing.T) {
 		require.EqualValues(f, 5, nextAfter(second, "new", 2, 5))
 	})
 }
+
+func TestPullThatBringsAnOffsetAndWaitsForItsSubscriptionIsNotLedBack(t *testing.T) {
+	withOldTopic(t, func(f *fleet) {
+		f.b.CreateGroup("G", nil)
+		f.b.Commit("G", "T", 0, 0)
+		member := subscribe(f, Consumer(f, "G", 1, "T *"), 0)
+		answer := member.Begin(PullWith("G", "T", 0, 2, func(h *codec.PullMessageHeader) {
+			h.SysFlag, h.SuspendTimeoutMillis = codec.PullFlagSuspend|codec.PullFlagCommitOffset, 100
+			h.Subscription, h.SubVersion, h.CommitOffset = nil, 2, 2
+		}))
+		member.Beat("c", Consumer(f, "G", 2, "T *"))
+		_, h := member.Pulled(<-answer)
+		require.EqualValues(f, 2, h.NextBeginOffset)
+	})
+}
