@@ -219,3 +219,22 @@ func TestNamespaceLeavesTheSharedTopicThoughItsBrokerFailsBeforeALookup(t *testi
 	})
 	require.ErrorContains(t, err, "no broker of topic live%T is available")
 }
+
+func TestNamespaceSharesTheTopicOnceTheNameServersForgetItsOwn(t *testing.T) {
+	t.Parallel()
+	s := newSystem(t, "")
+	s.addBroker("b", "")
+	s.addTopic("b", "T", "MIXED")
+	s.addTopic("a", "live%T", "MIXED")
+	s.stopBroker("a")
+	s.eventually(func() bool { return s.admin.writeQueues("T") == "b" })
+	c := s.addProxy("").Cluster()
+	_, err := c.Shadowed(t.Context(), "T", "live%T")
+	require.ErrorContains(t, err, "no broker of topic live%T is available")
+	_, err = s.admin.ask(codec.ReqWipeWritePermOfBroker, &codec.BrokerNameRequestHeader{BrokerName: "a"}, nil)
+	require.NoError(t, err)
+	s.eventually(func() bool {
+		shadowed, err := c.Shadowed(t.Context(), "T", "live%T")
+		return err == nil && !shadowed
+	})
+}

@@ -41,12 +41,15 @@ func (c *Cluster) loadShared(key string) (none struct{}, err error) {
 	return none, err
 }
 
+// hearsay marks a topic in isolated that only the name servers remember. It counts until they forget it.
+type hearsay struct{}
+
 // namespaceHas reports whether a topic exists. One that the proxy or a name server remembers is gone only if its masters say
 // so, because they may just be down, and its messages must not go to the shared topic then.
 func (c *Cluster) namespaceHas(ctx context.Context, topic string) (bool, error) {
 	r, err := c.routes.get(ctx, topic)
-	known, seen := c.isolated.Load(topic)
-	brokers, _ := known.([]string)
+	known, _ := c.isolated.Load(topic)
+	brokers, seen := known.([]string)
 	switch {
 	case err == nil:
 		if !slices.Equal(brokers, r.names) {
@@ -63,9 +66,12 @@ func (c *Cluster) namespaceHas(ctx context.Context, topic string) (bool, error) 
 			}
 		}
 		if brokers == nil {
+			if err == nil {
+				c.isolated.CompareAndDelete(topic, hearsay{})
+			}
 			return false, err
 		}
-		c.isolated.Store(strings.Clone(topic), brokers) // so that loadShared drops an earlier answer
+		c.isolated.LoadOrStore(strings.Clone(topic), hearsay{}) // so that loadShared drops an earlier answer
 	}
 	_, w, err := askBest(c, brokers, func(via *client.Client, _, addr string) (none struct{}, _ weight, err error) {
 		if _, err = via.TopicConfig(ctx, addr, topic); Code(err) == codec.RespTopicNotExist {

@@ -59,7 +59,7 @@ type Cluster struct {
 	users       *cache[weight]    // the users that Access has a copy of
 
 	sightings sightings
-	isolated  sync.Map // the brokers, as []string, of each topic that was found in a namespace
+	isolated  sync.Map // the brokers, as []string, of each topic that was found in a namespace, or hearsay
 
 	usersVersions     sync.Map    // the last protocol.UsersVersionField, as int64, of each broker name
 	userFailureLogged atomic.Bool // within the last failureLogInterval
