@@ -114,6 +114,17 @@ func TestArchiveFailsForAsLongAsItHoldsALogFile(t *testing.T) {
 		}
 		require.LessOrEqual(s.t, s.MinPhyOffset(), first.PhyOffset)
 	})
+	f("empty local archive whose file is no longer due", compacting, func(s archived) {
+		s.bucket.refusing.Store(true)
+		s.fill("T", "a", 60)
+		requireFailing(s, "compactedState", "SlowDown", func() {})
+		o := s.options
+		o.FileReservedTime = 72 * time.Hour
+		s.Reconfigure(o)
+		s.bucket.refusing.Store(false)
+		s.wait(2 * interval)
+		require.Equal(s.t, "ready", s.RuntimeInfo()["compactedState"])
+	})
 	f("file that is no longer due", tiering, func(s archived) {
 		s.fill("T", "a", 60)
 		s.bucket.denyingReads.Store(true)

@@ -237,7 +237,7 @@ func (a *Archive) stale() bool {
 func (a *Archive) run() {
 	for a.ctx.Err() == nil {
 		var timer clock.Timer
-		if !a.compacts() || !a.Idle() {
+		if !a.compacts() || !a.Idle() || a.failure.Load() != nil {
 			timer = a.local.Clock.AfterFunc(min(roundInterval, a.o.TidyInterval), a.Wake)
 		}
 		select {

@@ -121,7 +121,9 @@ func (a *Archive) secureOnce(end int64, last *atomic.Pointer[securedLog]) error 
 			return nil
 		}
 		err := a.secure(to.logPosition)
-		a.unsecured = unsecured{err, a.local.Clock.Now()}
+		if last == &a.secured {
+			a.unsecured = unsecured{err, a.local.Clock.Now()}
+		}
 		if err == nil {
 			a.verified.Clear()
 			last.Store(&to)
