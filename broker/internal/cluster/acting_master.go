@@ -80,6 +80,8 @@ func (node *Node) refreshMembers() {
 	if node.o.Self.Isolated.Load() {
 		return
 	}
+	node.regrouping.Lock()
+	defer node.regrouping.Unlock()
 	c, ok := node.members.Seen(addrs)
 	node.aliveCount.Store(int32(node.members.Alive()))
 	if ok {
@@ -96,6 +98,8 @@ func (node *Node) MinBrokerIDChanged(h *codec.NotifyMinBrokerIDChangeRequestHead
 		h.BrokerName != node.o.Config.Broker().BrokerName {
 		return
 	}
+	node.regrouping.Lock()
+	defer node.regrouping.Unlock()
 	if c, ok := node.members.Told(*h.MinBrokerID, h.MinBrokerAddr, h.HABrokerAddr); ok {
 		node.groupChanged(&c)
 	}

@@ -42,6 +42,7 @@ import (
 	"skylark/ha"
 	"skylark/internal/clock"
 	"skylark/internal/shared/access"
+	"skylark/internal/slowlock"
 	"skylark/internal/vfs"
 	"skylark/reactor"
 	"skylark/reactor/rpc"
@@ -169,8 +170,9 @@ type Node struct {
 	manager    atomic.Pointer[replicas.Service] // only in controller mode, from Start on
 	live       atomic.Pointer[liveSettings]
 
-	members    *member.Group // nil without enableSlaveActingMaster
-	aliveCount atomic.Int32  // replicas that the name server knows; 0 until it was asked
+	members    *member.Group  // nil without enableSlaveActingMaster
+	regrouping slowlock.Mutex // held from a change of members until its effects, which may wait for the master
+	aliveCount atomic.Int32   // replicas that the name server knows; 0 until it was asked
 	halfEscape *transaction.EscapeService
 
 	gate     *forward.Gate

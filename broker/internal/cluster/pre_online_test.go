@@ -1,12 +1,16 @@
 package cluster
 
 import (
+	"context"
+	"net"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"skylark/broker/internal/servicetest"
+	"skylark/client"
 	"skylark/codec"
 )
 
@@ -117,5 +121,23 @@ func TestSlaveWithTheSmallestIDActsOnTheNameServersNotice(t *testing.T) {
 		f("another group", 1, "s:1", false, peerAddr)
 		f("a", 1, "s:1", true, "")
 		f("a", 0, "new:1", false, "new:1")
+	})
+}
+
+func TestSlaveActsIfTheMasterLeavesWhileItIsAskedForItsAddress(t *testing.T) {
+	servicetest.Run(t, "enableSlaveActingMaster=true\n"+fixedSlave, func(t *testing.T, e *servicetest.Env) {
+		answer := make(chan struct{})
+		offline := client.DialerFunc(func(context.Context, string, string) (net.Conn, error) { return nil, net.ErrClosed })
+		r := openReplica(t, e, e.Registrar(func(string, *codec.Command, *codec.Command) { <-answer }), offline)
+		require.NoError(t, r.StartDelivery())
+		for id, addr := range []string{peerAddr, "s:1"} {
+			go r.MinBrokerIDChanged(&codec.NotifyMinBrokerIDChangeRequestHeader{BrokerName: "a", MinBrokerID: new(int64(id)),
+				MinBrokerAddr: addr})
+			synctest.Wait()
+		}
+		close(answer)
+		synctest.Wait()
+		require.True(t, e.Self.Acting.Load())
+		require.Empty(t, r.master())
 	})
 }
