@@ -124,42 +124,59 @@ func (node *Node) hasSlaveOn(host string) bool {
 	})
 }
 
-// recoverProgress copies consumer offsets, delay offsets and the timer's progress from a slave where its version is not
-// older (Java syncMetadataReverse). Offsets are never taken back to smaller ones.
+// The keys of the transactions' progress among the consumer offsets, and in state records.
+const (
+	halfOffsets      = codec.HalfTopic + codec.TopicGroupSeparator + codec.TransGroup
+	sharedHalfOffset = halfOffsets + codec.TopicGroupSeparator + "0"
+)
+
+// recoverProgress copies consumer offsets and the progress of delays, timers and transactions from a slave (Java
+// syncMetadataReverse). It is the only way in which a master learns that progress. A slave passes over the messages before
+// its log without handling them, so none of its progress counts while a message waits there.
 func (node *Node) recoverProgress(ctx context.Context, addr string) error {
-	get := func(code int) ([]byte, error) {
-		answer, err := node.o.Registrar.GroupClient().Do(ctx, addr, codec.NewRequest(code))
-		if err != nil {
-			return nil, err
-		}
-		return answer.Body, nil
-	}
-	w, err := tablesync.FetchOffsets(ctx, node.o.Registrar.GroupClient(), addr)
+	c, engines := node.o.Registrar.GroupClient(), node.o.Services.Delivery.Engines()
+	w, err := tablesync.FetchOffsets(ctx, c, addr)
 	if err != nil {
 		return err
 	}
+	half := w.OffsetTable[halfOffsets][0]
+	delete(w.OffsetTable, halfOffsets)
 	if n := node.o.Tables.Offsets.TakeBack(w); n > 0 {
 		node.o.Log.Warn("consumer offsets taken back from a slave", "remote", addr, "queues", n)
 	}
-	data, err := get(codec.ReqGetAllDelayOffset)
+	delays, err := c.Do(ctx, addr, codec.NewRequest(codec.ReqGetAllDelayOffset))
 	if err != nil {
 		return err
 	}
-	if err := node.o.Services.Delivery.Engines().Schedule.Follow(data); err != nil {
-		return err
+	var cp timer.Checkpoint
+	if engines.Timer != nil {
+		answer, err := c.Do(ctx, addr, codec.NewRequest(codec.ReqGetTimerCheckPoint))
+		if err == nil {
+			cp, err = timer.DecodeCheckpoint(answer.Body)
+		}
+		if err != nil {
+			return err
+		}
 	}
-	if node.o.Services.Delivery.Engines().Timer == nil {
-		return nil
-	}
-	if data, err = get(codec.ReqGetTimerCheckPoint); err != nil {
-		return err
-	}
-	cp, err := timer.DecodeCheckpoint(data)
+	its, err := node.logRange(ctx, addr) // after the progress, because the slave may delete files at any time
 	if err != nil {
 		return err
 	}
-	if own := node.o.Services.Delivery.Engines().Timer.Checkpoint(); cp.DataVersion.Compare(own.DataVersion) < 0 {
+	if its.Min > node.o.Store.MinPhyOffset() && node.o.Services.NeedsLog(its.Min) {
+		node.o.Log.Warn("messages may wait before a slave's log, so its progress is not taken and deliveries may be repeated",
+			"remote", addr, "phyOffset", its.Min)
 		return nil
 	}
-	return node.o.Services.Delivery.Engines().Timer.Follow(cp)
+	if own, _ := node.o.Tables.Offsets.Query(codec.TransGroup, codec.HalfTopic, 0); half > max(own, 0) {
+		if err := node.o.Tables.Offsets.Commit(node.o.Self.StoreHost(), codec.TransGroup, codec.HalfTopic, 0, half); err != nil {
+			return err
+		}
+	}
+	if err := engines.Schedule.Follow(delays.Body); err != nil {
+		return err
+	}
+	if engines.Timer == nil || cp.DataVersion.Compare(engines.Timer.Checkpoint().DataVersion) < 0 {
+		return nil
+	}
+	return engines.Timer.Follow(cp)
 }

@@ -81,12 +81,17 @@ func (node *Node) matchLogSize(ctx context.Context, setting string) error {
 	return node.o.TakeLogSize(size)
 }
 
-// masterRange asks the master for the ends of its log, by GET_BROKER_RUNTIME_INFO, which Java's answers as well.
+// masterRange asks the master for the ends of its log.
 func (node *Node) masterRange(ctx context.Context) (*ha.Range, error) {
 	addr := node.master()
 	if addr == "" {
 		return nil, errNoMaster
 	}
+	return node.logRange(ctx, addr)
+}
+
+// logRange asks a member for the ends of its log, by GET_BROKER_RUNTIME_INFO, which Java's brokers answer as well.
+func (node *Node) logRange(ctx context.Context, addr string) (*ha.Range, error) {
 	info, err := node.o.Registrar.GroupClient().RuntimeInfo(ctx, addr)
 	if err != nil {
 		return nil, err
@@ -95,7 +100,7 @@ func (node *Node) masterRange(ctx context.Context) (*ha.Range, error) {
 	for key, to := range map[string]*store.PhyOffset{"commitLogMinOffset": &r.Min, "commitLogMaxOffset": &r.Max} {
 		n, err := strconv.ParseInt(info[key], 10, 64)
 		if err != nil {
-			return nil, fmt.Errorf("broker: the master says %s=%q", key, info[key])
+			return nil, fmt.Errorf("broker: %s says %s=%q", addr, key, info[key])
 		}
 		*to = store.PhyOffset(max(n, 0)) // Java says -1 of a log without files
 	}

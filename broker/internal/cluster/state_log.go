@@ -243,8 +243,14 @@ func (node *Node) giveOwnOffsets(ctx context.Context) error {
 	own, logged := node.o.State.OwnOffsets()
 	ctx, cancel := context.WithTimeout(ctx, passTimeout)
 	defer cancel()
+	if _, has := own[sharedHalfOffset]; has && !node.o.Self.Acting.Load() {
+		node.o.State.DropOwnOffset(sharedHalfOffset, own[sharedHalfOffset])
+	}
 	given := 0
 	for key, value := range own {
+		if key == sharedHalfOffset { // the master takes it or leaves it in recoverProgress
+			continue
+		}
 		a, err := offset.ParseShared(key, value)
 		if theirs, _ := offset.ParseShared(key, logged[key]); err == nil && a.Offset > theirs.Offset {
 			err = tablesync.GiveOffset(ctx, node.o.Registrar.GroupClient(), node.master(), a.Group, a.Topic, a.QueueID, a.Offset)

@@ -1,0 +1,206 @@
+package replication_test
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	. "skylark/broker/internal/brokertest"
+	"skylark/broker/internal/waiting"
+	"skylark/codec"
+	"skylark/internal/vfs"
+)
+
+// heldKind is a way in which a message waits.
+type heldKind struct {
+	queue string
+	send  func(b *Instance, text string)
+	// passed reports whether the progress that b would give its master lies after all that b has of the queue.
+	passed func(b *Instance) bool
+	// served returns the messages that b has delivered, or asks their producer about.
+	served func(b *Instance) []string
+}
+
+func delivered(b *Instance) []string { return Texts(b.All("T", 0)) }
+
+var heldKinds = map[string]heldKind{
+	"delayed": {
+		queue: codec.ScheduleTopic,
+		send:  func(b *Instance, text string) { b.MustSend("T", 0, "DELAY\x011", text) },
+		passed: func(b *Instance) bool {
+			return b.Delivery.Engines().Schedule.Offsets()[1] == int64(b.Store().MaxOffset(codec.ScheduleTopic, 0))
+		},
+		served: delivered,
+	},
+	"timer": {
+		queue: codec.TimerTopic,
+		send:  func(b *Instance, text string) { b.MustSend("T", 0, Uniq(text)+"\x02TIMER_DELAY_MS\x01500", text) },
+		passed: func(b *Instance) bool {
+			cp, all := b.Timer().Checkpoint(), b.All(codec.TimerTopic, 0)
+			return cp.LastTimerQueueOffset == int64(b.Store().MaxOffset(codec.TimerTopic, 0)) &&
+				cp.LastReadTimeMs > waiting.Number(&all[len(all)-1], codec.PropTimerOutMs)
+		},
+		served: delivered,
+	},
+	"half": {
+		queue: codec.HalfTopic,
+		send:  func(b *Instance, text string) { b.MustSend("T", 0, HalfProps("pg"), text) },
+		passed: func(b *Instance) bool {
+			return b.Committed(codec.TransGroup, codec.HalfTopic) == b.Store().MaxOffset(codec.HalfTopic, 0)
+		},
+		served: func(b *Instance) (open []string) {
+			for _, rec := range b.All(codec.HalfTopic, 0) {
+				if n, _ := b.Transactions().OpenIn(rec.PhyOffset, rec.PhyOffset+1); n > 0 {
+					open = append(open, string(rec.Body))
+				}
+			}
+			return open
+		},
+	},
+}
+
+const (
+	// holding delivers nothing. Without flushes, the version of its timer's checkpoint stays below the slave's.
+	holding     = "messageDelayLevel=1h\ntimerStopDequeue=true\ntimerFlushIntervalMs=3600000\n"
+	delivering  = delayLevels + "timerFlushIntervalMs=10\nflushCommitLogThoroughInterval=10\n"
+	delayLevels = "messageDelayLevel=1s 2s 3s\n"
+)
+
+// actingGroup is a master that delivers nothing before it has been away, its slave, and a broker of another group.
+type actingGroup struct {
+	*testing.T
+	heldKind
+	conf                 string
+	master, slave, other *Instance
+}
+
+func eachHeldKind(t *testing.T, f func(g *actingGroup)) {
+	for name, kind := range heldKinds {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			shared := "namesrvAddr=" + StartNameServer(t) + "\nmappedFileSizeCommitLog=65536\ntimerPrecisionMs=100\n"
+			g := &actingGroup{T: t, heldKind: kind, conf: shared + strings.Replace(actingConf, delayLevels, "", 1)}
+			g.other = StartReplica(t, shared+"brokerName=broker-b\ntransactionTimeOut=3600000\n")
+			g.master = g.start(vfs.NewMem(), holding)
+			g.other.CreateTopic("T", 1, codec.PermRead|codec.PermWrite)
+			g.master.CreateTopic("T", 1, codec.PermRead|codec.PermWrite)
+			g.master.CreateTopic("filler", 1, codec.PermRead|codec.PermWrite)
+			f(g)
+		})
+	}
+}
+
+func (g *actingGroup) start(disk vfs.FS, conf string) *Instance {
+	b := Start(g.T, Setup{Conf: g.conf + conf, FS: disk, Prepare: func(b *Broker) { b.Options.ListenHA = "127.0.0.1:0" }})
+	b.Eventually(func() bool { return !b.Self.Isolated.Load() })
+	return b
+}
+
+func (g *actingGroup) startSlave(disk vfs.FS, conf string) {
+	g.slave = g.start(disk, "brokerRole=SLAVE\nbrokerId=1\n"+delivering+conf)
+}
+
+func (g *actingGroup) awaitSlave() {
+	g.slave.Eventually(func() bool { return g.slave.Cluster.CopyTables() == nil && g.slave.State.Status().Complete })
+	g.master.AwaitCopy(g.slave)
+}
+
+func (g *actingGroup) restartSlave() {
+	g.slave.HangUpAndStop()
+	g.startSlave(g.slave.Setup.FS, "")
+}
+
+// awaitActing waits until the slave has passed on all that it has, which includes text.
+func (g *actingGroup) awaitActing(text string) {
+	g.slave.Eventually(func() bool {
+		return g.slave.Self.Acting.Load() && slices.Contains(g.served(g.other), text) && g.passed(g.slave)
+	})
+}
+
+// comeBack starts the master again, and returns what it has served once a new message has had its turn.
+func (g *actingGroup) comeBack() []string {
+	g.master = g.start(g.master.Setup.FS, delivering)
+	g.slave.Eventually(func() bool { return !g.slave.Self.Acting.Load() })
+	g.awaitSlave()
+	g.send(g.master, "new")
+	g.master.Eventually(func() bool { return slices.Contains(g.served(g.master), "new") })
+	return g.served(g.master)
+}
+
+func (g *actingGroup) awaitServed(text string) {
+	g.master.Eventually(func() bool { return slices.Contains(append(g.served(g.master), g.served(g.other)...), text) })
+}
+
+func TestMasterServesWhatCameAfterTheActingSlavesLog(t *testing.T) {
+	eachHeldKind(t, func(g *actingGroup) {
+		g.startSlave(vfs.NewMem(), "")
+		g.send(g.master, "copied")
+		g.awaitSlave()
+		g.slave.HangUpAndStop()
+		g.send(g.master, "lacking")
+		g.master.HangUpAndStop()
+		g.startSlave(g.slave.Setup.FS, "")
+		g.awaitActing("copied")
+		require.NotContains(g, g.comeBack(), "copied")
+		g.awaitServed("lacking") // the slave still acts while it catches up
+	})
+}
+
+func TestMasterServesWhatCameBeforeTheActingSlavesLog(t *testing.T) {
+	for name, meanwhile := range map[string]func(*actingGroup){
+		"slave runs on":  func(*actingGroup) {},
+		"slave restarts": (*actingGroup).restartSlave,
+	} {
+		t.Run(name, func(t *testing.T) {
+			eachHeldKind(t, func(g *actingGroup) {
+				g.send(g.master, "lacking")
+				g.master.FillFiles("filler", 2)
+				g.startSlave(vfs.NewMem(), "syncFromLastFile=true\n")
+				g.send(g.master, "copied")
+				g.awaitSlave()
+				require.EqualValues(g, 1, g.slave.Store().MinOffset(g.queue, 0))
+				g.master.HangUpAndStop()
+				g.awaitActing("copied")
+				meanwhile(g)
+				g.awaitActing("copied")
+				require.Contains(g, g.comeBack(), "lacking")
+				require.Less(g, int(g.master.Committed(codec.TransGroup, codec.HalfTopic)), 1, "a restart would go by it")
+			})
+		})
+	}
+}
+
+func TestMasterServesWhatTheActingSlaveHadToDelete(t *testing.T) {
+	eachHeldKind(t, func(g *actingGroup) {
+		disk := vfs.NewMem()
+		g.startSlave(disk, "")
+		g.send(g.master, "lacking")
+		g.master.FillFiles("filler", 2)
+		g.send(g.master, "copied")
+		g.awaitSlave()
+		disk.SetUsage(&vfs.DiskUsage{UsedRatio: 0.87})
+		g.slave.Eventually(func() bool {
+			g.slave.Store().DeleteExpiredFiles()
+			return g.slave.Store().MinOffset(g.queue, 0) == 1
+		})
+		disk.SetUsage(nil)
+		g.master.HangUpAndStop()
+		g.awaitActing("copied")
+		require.Contains(g, g.comeBack(), "lacking")
+	})
+}
+
+func TestMasterRepeatsNothingIfNoMessageWaitsBeforeTheActingSlavesLog(t *testing.T) {
+	eachHeldKind(t, func(g *actingGroup) {
+		g.master.FillFiles("filler", 2)
+		g.startSlave(vfs.NewMem(), "syncFromLastFile=true\n")
+		g.send(g.master, "copied")
+		g.awaitSlave()
+		require.Positive(g, g.slave.Store().MinPhyOffset())
+		g.master.HangUpAndStop()
+		g.awaitActing("copied")
+		require.Equal(g, []string{"new"}, g.comeBack())
+	})
+}
