@@ -30,6 +30,9 @@ func (s *ScheduleMessageService) Follow(text []byte) error {
 	if !changed {
 		return nil
 	}
+	if s.o.Moved != nil {
+		s.o.Moved()
+	}
 	if !newer {
 		known = f.DataVersion
 	}

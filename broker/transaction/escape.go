@@ -8,6 +8,7 @@ import (
 	"skylark/codec"
 	"skylark/internal/chans"
 	"skylark/internal/shared/storeerr"
+	"skylark/internal/slowlock"
 )
 
 // EscapeOptions of an EscapeService.
@@ -28,6 +29,7 @@ type EscapeOptions struct {
 // and the transactions behind it wait. Java skips what it could not send three times.
 type EscapeService struct {
 	o     EscapeOptions
+	mu    slowlock.Mutex               // guards view and moved; held for a round
 	view  *TransactionalMessageService // of this time as acting master; it never puts anything
 	moved int
 	stop  chan struct{}
@@ -62,13 +64,23 @@ func (e *EscapeService) run() {
 		}
 		t.Stop()
 		if !e.o.Acting() {
-			e.view, e.moved = nil, 0 // the master puts and settles again
+			e.Forget()
 			continue
 		}
+		e.mu.Lock()
 		if err := e.round(); err != nil {
 			e.o.Log.Warn("open transactions wait for their master: they cannot be moved", "moved", e.moved, "error", err)
 		}
+		e.mu.Unlock()
 	}
+}
+
+// Forget ends a time as acting master, after which the master puts and settles again. It waits for the current round, so
+// Acting must be false already.
+func (e *EscapeService) Forget() {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.view, e.moved = nil, 0
 }
 
 // round moves what is open.

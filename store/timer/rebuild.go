@@ -101,6 +101,23 @@ func (s *TimerMessageStore) rebuild(cause error) {
 	s.settled()
 }
 
+// rebuildAfterCut begins a rebuild if a cut of the log has removed a message that was taken in, since another one may get
+// its offset.
+func (s *TimerMessageStore) rebuildAfterCut() {
+	cut := s.takeCut()
+	if cut == math.MaxInt64 || s.queueOffset == s.o.Store.MinOffset(codec.TimerTopic, 0) {
+		return
+	}
+	if last := s.o.Store.QueueEntries(codec.TimerTopic, 0, s.queueOffset-1, 1); len(last) > 0 && last[0].PhyOffset < cut {
+		return
+	}
+	s.rebuild(fmt.Errorf("timer: the log was cut at %d", cut))
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.again.oldest = min(s.again.oldest, cut)
+	s.setDirty()
+}
+
 func (s *TimerMessageStore) logRebuild(cause error) {
 	s.o.Log.Error("the timer wheel is made anew from the timer topic", "wheel", s.wf.name, "log", s.logDir(), "cause", cause)
 }

@@ -86,7 +86,7 @@ type Options struct {
 	AppendProgress func(m *codec.Message) store.PutResult
 	// Confirmed is how far the log is confirmed. The checkpoint never covers more. nil means the whole log.
 	Confirmed func() codec.PhyOffset
-	// TakeCut is MessageStore.TakeCut, for StartStandby. nil means that the log is never cut.
+	// TakeCut is MessageStore.TakeCut. nil means that the log is never cut.
 	TakeCut func() codec.PhyOffset
 }
 
@@ -357,6 +357,7 @@ func (s *TimerMessageStore) turn() time.Duration {
 			}
 			continue
 		}
+		s.rebuildAfterCut()
 		s.takeFollowed()
 		s.setTime(s.floor(now))
 		live := s.o.Live()

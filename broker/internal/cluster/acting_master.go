@@ -123,7 +123,14 @@ func (node *Node) groupChanged(c *member.Change) {
 		node.MasterFound(c.MasterBack, haAddr)
 		node.o.Services.Receive.ForgetActingLocks()
 	}
-	if node.o.Self.Acting.Swap(c.Acting) == c.Acting || !c.Acting {
+	if node.o.Self.Acting.Swap(c.Acting) == c.Acting {
+		return
+	}
+	if !c.Acting { // the master has taken what it could use, and may reuse the offsets of messages that it has lost
+		if node.halfEscape != nil {
+			node.halfEscape.Forget()
+		}
+		node.o.State.DropProgress(sharedHalfOffset)
 		return
 	}
 	node.o.Log.Warn("this slave acts as master: it delivers delayed and timed messages", "enableRemoteEscape",

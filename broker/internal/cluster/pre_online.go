@@ -139,7 +139,7 @@ func (node *Node) recoverProgress(ctx context.Context, addr string) error {
 	if err != nil {
 		return err
 	}
-	half := w.OffsetTable[halfOffsets][0]
+	half := min(w.OffsetTable[halfOffsets][0], node.o.Store.NextOffset(codec.HalfTopic, 0)) // its log may have been longer
 	delete(w.OffsetTable, halfOffsets)
 	if n := node.o.Tables.Offsets.TakeBack(w); n > 0 {
 		node.o.Log.Warn("consumer offsets taken back from a slave", "remote", addr, "queues", n)

@@ -243,8 +243,8 @@ func (node *Node) giveOwnOffsets(ctx context.Context) error {
 	own, logged := node.o.State.OwnOffsets()
 	ctx, cancel := context.WithTimeout(ctx, passTimeout)
 	defer cancel()
-	if _, has := own[sharedHalfOffset]; has && !node.o.Self.Acting.Load() {
-		node.o.State.DropOwnOffset(sharedHalfOffset, own[sharedHalfOffset])
+	if _, has := own[sharedHalfOffset]; has && !node.o.Self.Acting.Load() { // it has acted before a restart
+		node.o.State.DropProgress(sharedHalfOffset)
 	}
 	given := 0
 	for key, value := range own {

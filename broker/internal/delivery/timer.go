@@ -20,9 +20,9 @@ func (svc *Service) loadTimer() (*timer.TimerMessageStore, error) {
 	}
 	o := svc.timerOptions()
 	o.Store, o.Forward = &escapeStore{svc.o.Store, svc}, svc.forwardOnce(timerDueAt)
-	o.DeletedBefore, o.NextRecord = svc.VoidBefore, svc.o.Store.NextRecord
+	o.DeletedBefore, o.NextRecord, o.TakeCut = svc.VoidBefore, svc.o.Store.NextRecord, svc.o.Store.TakeCut
 	if svc.o.Config.Broker().EnableControllerMode {
-		o.Confirmed, o.TakeCut = svc.o.Store.DispatchedWhere, svc.o.Store.TakeCut
+		o.Confirmed = svc.o.Store.DispatchedWhere
 		o.AppendProgress = func(m *codec.Message) store.PutResult {
 			m.BornHost, m.StoreHost = svc.o.Self.StoreHost(), svc.o.Self.StoreHost()
 			return svc.o.Store.Append(m)

@@ -319,6 +319,23 @@ func (l *Log) OwnOffsets() (own, logged tablelog.Entries) {
 	return own, logged
 }
 
+// DropProgress takes back the progress that this slave has made as acting master: that of the delay levels, and the consumer
+// offset with the given key.
+func (l *Log) DropProgress(key string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.catchUp(); l.polling || !l.HasImage() {
+		return
+	}
+	l.settle()
+	delete(l.own[Offsets], key)
+	l.saved.ownChanged = true
+	var undo batch
+	undo[Delays] = l.tables[Delays].Snapshot().Diff(l.image[Delays])
+	undo.add(Offsets, tablelog.Entries{key: l.image[Offsets][key]})
+	l.report(l.applyToTables(&undo))
+}
+
 // DropOwnOffset forgets an entry of OwnOffsets that the master has dealt with, unless it has changed since.
 func (l *Log) DropOwnOffset(key string, value []byte) {
 	l.mu.Lock()

@@ -112,6 +112,11 @@ func (g *actingGroup) restartSlave() {
 	g.startSlave(g.slave.Setup.FS, "")
 }
 
+var slaveLives = map[string]func(*actingGroup){
+	"slave runs on":  func(*actingGroup) {},
+	"slave restarts": (*actingGroup).restartSlave,
+}
+
 // awaitActing waits until the slave has passed on all that it has, which includes text.
 func (g *actingGroup) awaitActing(text string) {
 	g.slave.Eventually(func() bool {
@@ -119,11 +124,15 @@ func (g *actingGroup) awaitActing(text string) {
 	})
 }
 
-// comeBack starts the master again, and returns what it has served once a new message has had its turn.
-func (g *actingGroup) comeBack() []string {
-	g.master = g.start(g.master.Setup.FS, delivering)
+func (g *actingGroup) resumeMaster(disk vfs.FS, conf string) {
+	g.master = g.start(disk, conf)
 	g.slave.Eventually(func() bool { return !g.slave.Self.Acting.Load() })
 	g.awaitSlave()
+}
+
+// comeBack starts the master again, and returns what it has served once a new message has had its turn.
+func (g *actingGroup) comeBack() []string {
+	g.resumeMaster(g.master.Setup.FS, delivering)
 	g.send(g.master, "new")
 	g.master.Eventually(func() bool { return slices.Contains(g.served(g.master), "new") })
 	return g.served(g.master)
@@ -149,10 +158,7 @@ func TestMasterServesWhatCameAfterTheActingSlavesLog(t *testing.T) {
 }
 
 func TestMasterServesWhatCameBeforeTheActingSlavesLog(t *testing.T) {
-	for name, meanwhile := range map[string]func(*actingGroup){
-		"slave runs on":  func(*actingGroup) {},
-		"slave restarts": (*actingGroup).restartSlave,
-	} {
+	for name, meanwhile := range slaveLives {
 		t.Run(name, func(t *testing.T) {
 			eachHeldKind(t, func(g *actingGroup) {
 				g.send(g.master, "lacking")
@@ -201,6 +207,37 @@ func TestMasterRepeatsNothingIfNoMessageWaitsBeforeTheActingSlavesLog(t *testing
 		require.Positive(g, g.slave.Store().MinPhyOffset())
 		g.master.HangUpAndStop()
 		g.awaitActing("copied")
+		g.resumeMaster(g.master.Setup.FS, delivering)
+		g.slave.Eventually(func() bool { return g.passed(g.slave) }) // by the master's word
+		g.master.HangUpAndStop()
+		g.slave.Eventually(g.slave.Self.Acting.Load)
 		require.Equal(g, []string{"new"}, g.comeBack())
 	})
+}
+
+// The slave has handled a message that a power loss takes from the master, and another message gets its offset.
+func TestMasterServesWhatReplacesTheEndOfTheActingSlavesLog(t *testing.T) {
+	for name, meanwhile := range slaveLives {
+		t.Run(name, func(t *testing.T) {
+			eachHeldKind(t, func(g *actingGroup) {
+				g.startSlave(vfs.NewMem(), "")
+				g.send(g.master, "copied")
+				g.awaitSlave()
+				afterPowerLoss := g.master.Setup.FS.(*vfs.MemFS).CloneAll()
+				g.send(g.master, "lost")
+				g.awaitSlave()
+				g.master.HangUpAndStop()
+				g.awaitActing("lost")
+
+				g.resumeMaster(afterPowerLoss, holding)
+				g.send(g.master, "replacement")
+				g.send(g.master, "next")
+				g.awaitSlave()
+				meanwhile(g)
+				g.master.HangUpAndStop()
+				g.awaitActing("next")
+				require.Contains(g, append(g.comeBack(), g.served(g.other)...), "replacement")
+			})
+		})
+	}
 }
