@@ -141,3 +141,34 @@ func TestSlaveActsIfTheMasterLeavesWhileItIsAskedForItsAddress(t *testing.T) {
 		require.Empty(t, r.master())
 	})
 }
+
+func TestActingSlaveWaitsAtItsDamagedRecord(t *testing.T) {
+	for topic, passed := range map[string]func(*servicetest.Env) bool{
+		codec.ScheduleTopic: func(e *servicetest.Env) bool { return e.Delivery.Engines().Schedule.Offsets()[1] > 0 },
+		codec.TimerTopic:    func(e *servicetest.Env) bool { return e.Delivery.Engines().Timer.Status().QueueOffset > 0 },
+		codec.HalfTopic:     func(e *servicetest.Env) bool { return e.Offsets.Offsets(codec.TransGroup, codec.HalfTopic)[0] > 0 },
+	} {
+		t.Run(topic, func(t *testing.T) {
+			runGroup(t, func(g *testGroup) {
+				g.startNameServer()
+				master := g.start(g.open(actingGroup + "messageDelayLevel=1h\ntimerStopEnqueue=true\n"))
+				g.list(master)
+				slave := g.start(g.open(actingGroup + fixedSlave + "enableRemoteEscape=true\n"))
+				g.awaitMaster(master, slave)
+				put := master.e.Store.Append(&codec.Message{Topic: topic, Body: []byte("waits"), BornHost: servicetest.Remote,
+					StoreHost: servicetest.Remote, Properties: []byte("REAL_TOPIC\x01T\x02REAL_QID\x010\x02")})
+				g.await("the copy", func() bool { return slave.e.Store.DispatchedWhere() >= put.EndOffset })
+				const inBody = 88
+				require.NoError(g, slave.e.FS.Corrupt("/s/commitlog/00000000000000000000", int64(put.PhyOffset)+inBody, 1,
+					func(b []byte) { b[0] ^= 1 }))
+
+				g.part(master)
+				g.list(slave)
+				g.await("the acting master", slave.o.Self.Acting.Load)
+				pass(2 * time.Minute)
+				require.Len(g, slave.e.Store.QueueEntries(topic, 0, 0, 1), 1, "the store has given up waiting for a copy")
+				require.False(g, passed(slave.e))
+			})
+		})
+	}
+}

@@ -11,6 +11,7 @@ import (
 	"skylark/broker/pop"
 	"skylark/codec"
 	"skylark/codec/fastjson"
+	"skylark/internal/shared/storeerr"
 	"skylark/store"
 )
 
@@ -34,6 +35,26 @@ func (e *escapeStore) Append(m *codec.Message) store.PutResult {
 		return store.PutResult{Status: store.ServiceNotAvailable, Err: err}
 	}
 	return store.PutResult{Status: store.PutOK, Count: 1}
+}
+
+// QueueEntries ends before a damaged record on an acting master, so the engines wait there as they do for a repair. The
+// master may have the record, and would skip it if it adopted progress beyond it.
+func (e *escapeStore) QueueEntries(topic string, id int32, from store.QueueOffset, count int) []store.QueueEntry {
+	entries := e.MessageStore.QueueEntries(topic, id, from, count)
+	if !e.svc.o.Self.Acting.Load() {
+		return entries
+	}
+	var buf []byte
+	for i, entry := range entries {
+		var err error
+		if buf, err = e.ReadRecord(entry.PhyOffset, buf); err == nil {
+			_, err = codec.ParseRecord(buf, true)
+		}
+		if storeerr.IsGone(err) {
+			return entries[:i]
+		}
+	}
+	return entries
 }
 
 var errEscapeOff = fmt.Errorf("broker: this slave delivers nothing (enableRemoteEscape)")

@@ -155,7 +155,7 @@ func (svc *Service) loadSchedule() (*schedule.ScheduleMessageService, error) {
 // TransactionOptions returns the options for a transaction engine that delays committed messages with sched.
 func (svc *Service) TransactionOptions(sched *schedule.ScheduleMessageService) transaction.Options {
 	sc := svc.o.Config.Store()
-	return transaction.Options{Store: svc.o.Store, Offsets: svc.o.Offsets,
+	return transaction.Options{Store: &escapeStore{svc.o.Store, svc}, Offsets: svc.o.Offsets,
 		LogFileSize: int64(sc.MappedFileSizeCommitLog), FS: svc.o.FS,
 		File:       path.Join(sc.StorePathRootDir, "config", "transactionMetrics"),
 		BrokerName: svc.o.Config.Broker().BrokerName, StoreHost: svc.o.Self.StoreHost,
