@@ -15,12 +15,15 @@ import (
 	"skylark/store"
 )
 
-// escapeStore is the store as the engines see it. On an acting master it sends messages to other brokers. If that is off
-// or fails, the messages wait.
-type escapeStore struct {
+// engineStore is the store as the engines read it.
+type engineStore struct {
 	*store.MessageStore
 	svc *Service
 }
+
+// escapeStore is the store of the engines that deliver. On an acting master it sends messages to other brokers. If that is
+// off or fails, the messages wait.
+type escapeStore struct{ engineStore }
 
 // Append stores m. A successful result without EndOffset means that another broker has it.
 func (e *escapeStore) Append(m *codec.Message) store.PutResult {
@@ -39,7 +42,7 @@ func (e *escapeStore) Append(m *codec.Message) store.PutResult {
 
 // QueueEntries ends before a damaged record on an acting master, so the engines wait there as they do for a repair. The
 // master may have the record, and would skip it if it adopted progress beyond it.
-func (e *escapeStore) QueueEntries(topic string, id int32, from store.QueueOffset, count int) []store.QueueEntry {
+func (e *engineStore) QueueEntries(topic string, id int32, from store.QueueOffset, count int) []store.QueueEntry {
 	entries := e.MessageStore.QueueEntries(topic, id, from, count)
 	if !e.svc.o.Self.Acting.Load() {
 		return entries
@@ -135,7 +138,7 @@ func (svc *Service) forwardOrEscape(m *codec.Message, topic string, source codec
 	case svc.outdated(m, topic, svc.subjectTopic(m, topic), source):
 		return store.PutResult{}, false
 	}
-	return (&escapeStore{svc.o.Store, svc}).Append(m), true
+	return (&escapeStore{engineStore{svc.o.Store, svc}}).Append(m), true
 }
 
 // queueAndOffset follows the topic in the key of a check point or an ack.

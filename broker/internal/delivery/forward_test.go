@@ -25,7 +25,7 @@ func TestActingMasterWithoutEscape(t *testing.T) {
 	st.Follow()
 	self := local.New(set, st, 0)
 	self.Acting.Store(true)
-	e := escapeStore{st, New(Options{Config: set, Store: st, Self: self})}
+	e := escapeStore{engineStore{st, New(Options{Config: set, Store: st, Self: self})}}
 	put := e.Append(&codec.Message{Topic: "T", Body: []byte("x")})
 	require.ErrorIs(t, put.Err, errEscapeOff)
 	require.Zero(t, st.MaxPhyOffset())

@@ -144,7 +144,7 @@ func (svc *Service) loadSchedule() (*schedule.ScheduleMessageService, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := schedule.New(schedule.Options{Levels: levels, Store: &escapeStore{svc.o.Store, svc}, FS: svc.o.FS,
+	s := schedule.New(schedule.Options{Levels: levels, Store: &escapeStore{engineStore{svc.o.Store, svc}}, FS: svc.o.FS,
 		File:          path.Join(sc.StorePathRootDir, "config", "delayOffset.json"),
 		FlushInterval: tasks.Millis(sc.FlushDelayOffsetInterval), Clock: svc.o.Clock, Log: svc.o.Log, Delivered: svc.countDelayed,
 		Paused: svc.o.Self.DeliveryPaused, Forward: svc.forwardOnce(delayDueAt(levels)), Moved: svc.delaysMoved.Raise,
@@ -155,7 +155,7 @@ func (svc *Service) loadSchedule() (*schedule.ScheduleMessageService, error) {
 // TransactionOptions returns the options for a transaction engine that delays committed messages with sched.
 func (svc *Service) TransactionOptions(sched *schedule.ScheduleMessageService) transaction.Options {
 	sc := svc.o.Config.Store()
-	return transaction.Options{Store: &escapeStore{svc.o.Store, svc}, Offsets: svc.o.Offsets,
+	return transaction.Options{Store: &engineStore{svc.o.Store, svc}, Offsets: svc.o.Offsets,
 		LogFileSize: int64(sc.MappedFileSizeCommitLog), FS: svc.o.FS,
 		File:       path.Join(sc.StorePathRootDir, "config", "transactionMetrics"),
 		BrokerName: svc.o.Config.Broker().BrokerName, StoreHost: svc.o.Self.StoreHost,

@@ -19,7 +19,7 @@ func (svc *Service) loadTimer() (*timer.TimerMessageStore, error) {
 		return nil, nil
 	}
 	o := svc.timerOptions()
-	o.Store, o.Forward = &escapeStore{svc.o.Store, svc}, svc.forwardOnce(timerDueAt)
+	o.Store, o.Forward = &escapeStore{engineStore{svc.o.Store, svc}}, svc.forwardOnce(timerDueAt)
 	o.DeletedBefore, o.NextRecord, o.TakeCut = svc.VoidBefore, svc.o.Store.NextRecord, svc.o.Store.TakeCut
 	if svc.o.Config.Broker().EnableControllerMode {
 		o.Confirmed = svc.o.Store.DispatchedWhere
