@@ -13,6 +13,8 @@ var (
 
 	// ErrQueueBlocked means that one queue takes no messages for a while, because its next offset is unknown.
 	ErrQueueBlocked = base.ErrQueueBlocked
+	// ErrNotMaster comes with ErrNotWritable while the broker is a slave, or hands the master's role over.
+	ErrNotMaster = base.ErrNotMaster
 	// ErrLogGap answers AppendLog for bytes that do not start where the log ends.
 	ErrLogGap = base.ErrLogGap
 	// ErrForeignLog answers AppendLog for bytes that are no records, or records of other offsets: another log.

@@ -1,6 +1,7 @@
 package schedule
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -14,6 +15,7 @@ import (
 	"skylark/codec/body"
 	"skylark/internal/chans"
 	"skylark/internal/clock"
+	"skylark/internal/shared/storeerr"
 	"skylark/internal/vfs"
 	"skylark/store"
 )
@@ -354,8 +356,8 @@ func (s *ScheduleMessageService) deliverLevel(lv int, l *level, now instant) boo
 		if err != nil {
 			if now.steady-l.complained >= complainInterval.Milliseconds() {
 				l.complained = now.steady
-				s.o.Log.Error("delayed message not delivered, will be tried again", "level", lv,
-					"queueOffset", int64(at)+int64(i), "phyOffset", int64(e.PhyOffset), "error", err)
+				s.o.Log.Log(context.Background(), storeerr.RetryLevel(err), "delayed message not delivered, will be tried again",
+					"level", lv, "queueOffset", int64(at)+int64(i), "phyOffset", int64(e.PhyOffset), "error", err)
 			}
 			l.next = now.steady + retryDelay.Milliseconds()
 			return false

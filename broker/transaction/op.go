@@ -1,11 +1,13 @@
 package transaction
 
 import (
+	"context"
 	"time"
 
 	"skylark/codec"
 	"skylark/internal/chans"
 	"skylark/internal/clock"
+	"skylark/internal/shared/storeerr"
 	"skylark/store"
 )
 
@@ -161,7 +163,8 @@ func (s *TransactionalMessageService) touch() {
 }
 
 func (s *TransactionalMessageService) complain(put *store.PutResult) {
-	s.o.Log.Error("op message not written, will be tried again", "status", put.Status.String(), "error", put.Err)
+	s.o.Log.Log(context.Background(), storeerr.RetryLevel(put.Err), "op message not written, will be tried again",
+		"status", put.Status.String(), "error", put.Err)
 }
 
 // progress is a state of the offsets on its way to consumerOffset.json.

@@ -1,6 +1,7 @@
 package timer
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -405,7 +406,11 @@ func (s *TimerMessageStore) setTime(now int64) {
 func (s *TimerMessageStore) complain(now int64, err error) {
 	if now-s.complained >= complainInterval.Milliseconds() || now < s.complained {
 		s.complained = now
-		s.o.Log.Error("timer messages wait, will be tried again", "error", err)
+		level := slog.LevelError
+		if errors.Is(err, store.ErrNotMaster) { // the next master delivers them
+			level = slog.LevelInfo
+		}
+		s.o.Log.Log(context.Background(), level, "timer messages wait, will be tried again", "error", err)
 	}
 }
 

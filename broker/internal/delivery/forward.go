@@ -31,7 +31,9 @@ func (e *escapeStore) Append(m *codec.Message) store.PutResult {
 	if !svc.o.Self.IsSlave() {
 		return e.MessageStore.Append(m)
 	}
-	if !svc.o.Self.Escapes() {
+	if !svc.o.Self.Acting.Load() {
+		return store.PutResult{Status: store.ServiceNotAvailable, Err: store.ErrNotMaster}
+	} else if !svc.o.Self.Escapes() {
 		return store.PutResult{Status: store.ServiceNotAvailable, Err: errEscapeOff}
 	}
 	if err := svc.o.SendDue(m); err != nil {

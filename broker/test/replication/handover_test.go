@@ -1,13 +1,17 @@
 package replication_test
 
 import (
+	"errors"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
 	. "skylark/broker/internal/brokertest"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/vfs"
 )
 
 // RESET_MASTER_FLUSH_OFFSET: a slave keeps it, over a restart; a master does not take it.
@@ -36,4 +40,24 @@ func TestHandoverWithoutController(t *testing.T) {
 	answer = b.Call(codec.ReqHandover, &codec.HandoverRequestHeader{Prepare: true}, nil)
 	require.Equal(t, codec.RespSystemError, answer.Code)
 	require.Contains(t, answer.Remark, "no slave")
+}
+
+// Operators alert on every error in the log, and each rolling restart has a handover.
+func TestMessagesThatWaitForAHandoverAreNoError(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := Start(t, Setup{Virtual: true, FS: vfs.NewMem(), Conf: "mappedFileSizeTimerLog=65536\n"})
+		b.CreateTopic("T", 2, codec.PermRead|codec.PermWrite)
+		b.MustSend("T", 1, "DELAY\x011", "delayed")
+		b.MustSend("T", 1, "TIMER_DELAY_SEC\x012", "timed")
+		b.MustEnd(b.SendHalf("T", "p", "committed"), codec.SysFlagTransactionCommit)
+		b.Store().PausePuts(errors.New("handover"))
+		Elapse(10 * time.Second)
+		for _, line := range []string{"op message not written", "timer messages wait", "delayed message not delivered"} {
+			require.Contains(t, b.Log.String(), `level=INFO msg="`+line)
+		}
+		require.NotContains(t, b.Log.String(), "level=ERROR")
+		b.Store().ResumePuts()
+		Elapse(10 * time.Second)
+		require.Len(t, b.All("T", 1), 3)
+	})
 }

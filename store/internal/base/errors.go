@@ -17,6 +17,7 @@ var (
 	ErrQueueBlocked = errors.New("the queue is blocked")
 	ErrDiskFull     = errors.New("store: disk full")
 	ErrLocked       = errors.New("store: directory is used by another broker")
+	ErrNotMaster    = errors.New("store: not the master")
 )
 
 // IsCorrupt tells that bytes on the disk are not what the format allows.

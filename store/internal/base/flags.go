@@ -55,8 +55,8 @@ var flagTexts = []struct {
 	{FlagDiskFull, "the disk of the CommitLog is too full", ErrDiskFull},
 	{FlagLogicDiskFull, "the disk of the ConsumeQueues is too full", ErrDiskFull},
 	{FlagFenced, "the master's lease has ended", nil},
-	{FlagSlave, "the broker is a slave", nil},
-	{FlagPaused, "puts are paused", nil},
+	{FlagSlave, "the broker is a slave", ErrNotMaster},
+	{FlagPaused, "puts are paused", ErrNotMaster},
 }
 
 // Flags tells whether the store takes messages. The hot path reads one word.
