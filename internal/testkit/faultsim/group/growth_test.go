@@ -65,9 +65,17 @@ func (g *grower) startBroadcaster(master *machine) *session {
 	return s
 }
 
+const subVersion = 1
+
+func subscribe(topic string) []*body.SubscriptionData {
+	all := sure(body.NewSubscription(topic, "*", "TAG"))
+	all.SubVersion = subVersion
+	return []*body.SubscriptionData{all}
+}
+
 // reportOf describes a push consumer that starts now, and has an offset in a topic's first queue unless that is -1.
 func reportOf(topic string, stored int64) func() *body.ConsumerRunningInfo {
-	info := &body.ConsumerRunningInfo{SubscriptionSet: []*body.SubscriptionData{sure(body.NewSubscription(topic, "*", "TAG"))},
+	info := &body.ConsumerRunningInfo{SubscriptionSet: subscribe(topic),
 		MQTable: map[body.MessageQueue]*body.ProcessQueueInfo{{Topic: topic, BrokerName: brokerName}: {CommitOffset: stored}},
 		Properties: map[string]string{body.RunningConsumeType: string(body.ConsumePassively),
 			body.RunningConsumerStartTimestamp: fmt.Sprint(time.Now().UnixMilli())}}
@@ -77,7 +85,7 @@ func reportOf(topic string, stored int64) func() *body.ConsumerRunningInfo {
 func pushHeartbeat(clientID, group string, model body.MessageModel, topic string) *codec.Command {
 	return request(codec.ReqHeartBeat, nil, &body.HeartbeatData{ClientID: clientID, ConsumerDataSet: []*body.ConsumerData{
 		{GroupName: group, MessageModel: model, ConsumeType: body.ConsumePassively, ConsumeFromWhere: body.FromLastOffset,
-			SubscriptionDataSet: []*body.SubscriptionData{sure(body.NewSubscription(topic, "*", "TAG"))}}}})
+			SubscriptionDataSet: subscribe(topic)}}})
 }
 
 // longPoll is the pull of a running consumer, except that it hardly waits.

@@ -128,6 +128,19 @@ func (n *network) disconnect(p *process) {
 	}
 }
 
+// abandon closes the connections of a client so that the other ends do not notice.
+func (n *network) abandon(p *process) {
+	n.change(func() {
+		for c := range n.conns {
+			if c.owner == p && c.port == brokerPort {
+				c.closed = true
+				delete(n.conns, c)
+				c.wake()
+			}
+		}
+	})
+}
+
 // DialContext connects the process to addr. It waits for as long as the link is cut or the other machine has
 // no power.
 func (p *process) DialContext(ctx context.Context, _, addr string) (net.Conn, error) {

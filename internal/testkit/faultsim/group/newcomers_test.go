@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"skylark/client"
@@ -28,14 +29,19 @@ type newcomers struct {
 	*rig
 	*session // sends, and grants rights
 	topic    string
+	queues   int32 // that may exist, if there are several
 	arrivals int
 	members  []*newcomer
 }
 
-// newcomer acts as a push consumer with CONSUME_FROM_LAST_OFFSET.
+// newcomer acts as a push consumer with CONSUME_FROM_LAST_OFFSET does in one queue, or pops all queues from their ends.
 type newcomer struct {
 	*session
 	group, topic string
+	queueID      int32
+	taken        *sync.Map // the ids of the queues that its client has taken
+	pops         *popper   // or nil
+	drops        bool      // it may lose its connections before its first pull
 	model        body.MessageModel
 	due          time.Time      // it takes its queue no earlier
 	grant        *codec.Command // the rights that it lacks, or nil
@@ -55,7 +61,7 @@ func newNewcomers(r *rig, master *machine) *newcomers {
 func (n *newcomers) add(master *machine, kind string, user client.Credentials) *newcomer {
 	name := fmt.Sprint(kind, n.arrivals)
 	c := &newcomer{session: n.newSeededSession(n.clients, name, user, n.session.rnd.Uint64()), group: name,
-		topic: n.topic, model: body.Clustering, at: -1, owed: map[string]bool{}}
+		topic: n.topic, model: body.Clustering, at: -1, taken: new(sync.Map), owed: map[string]bool{}}
 	if kind == remodelledGroup {
 		c.group, c.model = kind, body.Broadcasting
 	}
@@ -107,9 +113,13 @@ func askForEnd(topic string) *codec.Command {
 }
 
 func (n *newcomers) send() {
-	if m := n.newMessage(plain, n.topic, 0); succeeded(n.call(m.request(), "send "+m.body)) {
+	var id int32
+	if n.queues > 1 {
+		id = n.session.rnd.Int32N(n.queues)
+	}
+	if m := n.newMessage(plain, n.topic, id); succeeded(n.call(m.request(), fmt.Sprint("send ", m.body, " to queue ", id))) {
 		for _, c := range n.members {
-			if c.owed != nil {
+			if c.owed != nil && (c.queueID == id || c.pops != nil) {
 				c.owed[m.body] = true
 			}
 		}
@@ -126,6 +136,9 @@ func (n *newcomers) step() {
 
 // advance takes a member's next step, and reports whether it is at the end of the queue.
 func (n *newcomers) advance(c *newcomer) bool {
+	if c.pops != nil {
+		return c.pop(c.rnd.Int32N(n.queues+1) - 1)
+	}
 	if time.Now().Before(c.due) {
 		if c.model == body.Clustering {
 			c.call(c.heartbeat(), "heartbeat")
@@ -135,12 +148,68 @@ func (n *newcomers) advance(c *newcomer) bool {
 	if c.grant != nil && succeeded(n.call(c.grant.Clone(), "grant the rights of "+c.name)) {
 		c.grant = nil
 	}
-	return succeeded(c.call(c.heartbeat(), "heartbeat")) && (c.at >= 0 || c.takeQueue()) && c.pull()
+	return succeeded(c.call(c.heartbeat(), "heartbeat")) && (c.at >= 0 || c.takeQueue() && !c.reconnects()) && c.pull()
+}
+
+// reconnects reports whether a member that has just taken its queue has lost its connections. Its first pull then comes
+// later, or before its next heartbeat.
+func (c *newcomer) reconnects() bool {
+	if !c.drops || c.rnd.IntN(3) == 0 {
+		return false
+	}
+	if c.note("loses its connections"); c.rnd.IntN(2) == 0 {
+		c.note("stays a member on them")
+		c.rig.net.abandon(c.process)
+	}
+	c.disconnect()
+	c.due = time.Now().Add(pick(c.rnd, 0, 0, 3*time.Second, 15*time.Second))
+	if c.rnd.IntN(4) == 0 {
+		c.note("pulls without a heartbeat")
+		c.pull(asJavaSDK)
+	}
+	return true
+}
+
+// asJavaSDK alters a pull so that a broker waits for its sender's heartbeat.
+func asJavaSDK(req *codec.Command) {
+	req.Language = codec.LanguageJava
+	req.SetInt("subVersion", subVersion)
+	req.SetInt("suspendTimeoutMillis", 15_000)
+}
+
+func (c *newcomer) disconnect() {
+	for _, m := range c.rig.brokers {
+		c.client.Drop(m.addr())
+	}
+}
+
+// pop reads one queue, or with -1 all, and reports whether it has found nothing.
+func (c *newcomer) pop(id int32) bool {
+	answer := c.call(c.pops.pop(32, func(h *codec.PopMessageRequestHeader) {
+		h.QueueID, h.InitMode = id, codec.ConsumeInitModeMax
+	}), fmt.Sprint("pop queue ", id))
+	for _, d := range c.rig.deliveries(answer) {
+		c.at = d.at.offset
+		delete(c.owed, d.body)
+		if c.master != nil { // else the message comes again
+			c.call(c.pops.ack(d.receipt), "ack "+d.body)
+		}
+	}
+	return foundNothing(answer)
 }
 
 func (c *newcomer) heartbeat() *codec.Command {
 	if c.model == body.Broadcasting && c.report == nil {
-		c.report = reportOf(c.topic, -1)
+		first := reportOf(c.topic, -1)()
+		c.report = func() *body.ConsumerRunningInfo {
+			info := *first
+			info.MQTable = maps.Clone(first.MQTable)
+			for id := range c.taken.Range {
+				queue := body.MessageQueue{Topic: c.topic, BrokerName: brokerName, QueueID: id.(int32)}
+				info.MQTable[queue] = &body.ProcessQueueInfo{CommitOffset: -1}
+			}
+			return &info
+		}
 	}
 	return pushHeartbeat(c.name, c.group, c.model, c.topic)
 }
@@ -150,27 +219,34 @@ func (c *newcomer) takeQueue() bool {
 	var answer *codec.Command
 	to := c.route()
 	if c.model == body.Clustering {
-		req := queryOffset(c.group, slot{topic: c.topic})
+		req := queryOffset(c.group, slot{topic: c.topic, queueID: c.queueID})
 		req.Set("setZeroIfNotFound", "false")
 		answer = c.call(req, "ask for the offset")
 	}
 	if c.model == body.Broadcasting || answer != nil && answer.Code == codec.RespQueryNotFound {
 		c.master = to // the lack of an offset is no failure
-		answer = c.call(askForEnd(c.topic), "ask for the end")
+		req := askForEnd(c.topic)
+		req.SetInt("queueId", int64(c.queueID))
+		answer = c.call(req, fmt.Sprint("ask for the end of queue ", c.queueID))
 	}
 	if succeeded(answer) {
 		c.at = offsetIn(answer)
+		c.taken.Store(c.queueID, true)
 	}
 	return c.at >= 0
 }
 
-func (c *newcomer) pull() (atEnd bool) {
+func (c *newcomer) pull(alter ...func(*codec.Command)) (atEnd bool) {
 	var before view
 	if c.conns != nil {
 		before = c.lookUp()
 	}
-	to, from := c.route(), slot{c.topic, 0, c.at}
-	answer := c.call(longPoll(c.group, from), fmt.Sprint("pull ", from))
+	to, from := c.route(), slot{c.topic, c.queueID, c.at}
+	req := longPoll(c.group, from)
+	for _, f := range alter {
+		f(req)
+	}
+	answer := c.call(req, fmt.Sprint("pull ", from))
 	got := c.rig.deliveries(answer)
 	switch { // a late group is owed nothing unless it begins at a master that has had it as a member all the time
 	case c.conns == nil:
@@ -200,12 +276,13 @@ func (c *newcomer) stayedAt(m *machine) bool {
 func (n *newcomers) finish() {
 	for _, c := range n.members {
 		elapse(max(time.Until(c.due), time.Until(n.relistedAt)))
+		if c.pops != nil { // the messages of a lost answer are invisible for a while
+			within(waitLimit, func() bool { return c.pop(-1) && len(c.owed) == 0 })
+		}
 		if n.await(c.name+" has read its queue", func() bool { return n.advance(c) }); len(c.owed) > 0 {
 			n.fatalf("start skipped: %s has not got %v", c.name, slices.Sorted(maps.Keys(c.owed)))
 		}
-		for _, m := range n.brokers {
-			c.client.Drop(m.addr())
-		}
+		c.disconnect()
 	}
 	n.members = nil
 }

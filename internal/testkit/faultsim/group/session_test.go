@@ -22,6 +22,7 @@ type session struct {
 	name       string
 	rnd        *rand.Rand
 	client     *client.Client
+	process    *process
 	master     *machine
 	controller int                 // the one to ask first
 	checks     chan *codec.Command // the brokers' questions about transactions
@@ -43,7 +44,8 @@ func (r *rig) newSessionAs(on *machine, name string, user client.Credentials) *s
 
 func (r *rig) newSeededSession(on *machine, name string, user client.Credentials, seed uint64) *session {
 	s := &session{rig: r, name: name, rnd: rand.New(rand.NewPCG(seed, 0)), checks: make(chan *codec.Command, 256)}
-	s.client = client.New(client.Options{Dialer: on.newProcess(), Credentials: user, BufferBytes: 2048,
+	s.process = on.newProcess()
+	s.client = client.New(client.Options{Dialer: s.process, Credentials: user, BufferBytes: 2048,
 		Serialize: codec.SerializeROCKETMQ, Log: slog.New(slog.DiscardHandler), Handler: s.asked})
 	r.sessions = append(r.sessions, s)
 	return s

@@ -2,6 +2,9 @@ package group
 
 import (
 	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
 	"testing"
 	"time"
 
@@ -9,20 +12,42 @@ import (
 	"skylark/codec/body"
 )
 
-// seedsPerSpread is how many of the flag's seeds stand for one of TestSpreadSeeds.
-const seedsPerSpread = 8
+const (
+	// seedsPerSpread is how many of the flag's seeds stand for one of TestSpreadSeeds.
+	seedsPerSpread = 8
+	registersTwice = "namesrvAddr=" + sourceNameServer + ";127.0.0.42:9876\n"
+	// popsFromEnd does not let the broker start a young queue at 0, which would hide a skip.
+	popsFromEnd = "initPopOffsetByCheckMsgInMem=false\n"
+)
+
+// spreadMix is the features that a seed turns on. One that is off draws no random numbers.
+type spreadMix struct {
+	moreQueues  int32 // than one, when the topic comes
+	addedQueues int32 // at most, while the clients work
+	pops        bool  // a plain and an ordered POP group are stopped too
+	drops       bool  // consumers lose their connections before their first pulls
+	secondName  bool  // there is a second name server
+}
+
+func drawSpreadMix(seed uint64) spreadMix {
+	rnd := rand.New(rand.NewPCG(seed, 1))
+	return spreadMix{moreQueues: rnd.Int32N(3), addedQueues: rnd.Int32N(3), pops: rnd.IntN(2) == 0, drops: rnd.IntN(2) == 0,
+		secondName: rnd.IntN(2) == 0}
+}
 
 // spread brings a topic to the group while its consumers are stopped, and known only to another replica group.
 type spread struct {
 	*world
-	other, nameServer *machine
-	*newcomers             // of the episode's topic
-	created           bool // the group has acknowledged the topic
+	spreadMix
+	other       *machine
+	nameServers []*machine
+	*newcomers       // of the episode's topic
+	created     bool // the group has acknowledged the topic with its present queues
 }
 
 func TestSpreadSeeds(t *testing.T) {
 	for seed := *firstSeed; seed <= *firstSeed+*seeds/seedsPerSpread; seed++ {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) { simulateSpread(t, seed) })
+		t.Run(fmt.Sprint(seed), func(t *testing.T) { simulateSpread(t, seed, drawSpreadMix(seed)) })
 	}
 }
 
@@ -37,15 +62,26 @@ func TestTopicSpreadsDuringRareFaults(t *testing.T) {
 		"start before the question is overdue":             137,
 		"the other group registers again during a round":   172,
 	} {
-		t.Run(name, func(t *testing.T) { simulateSpread(t, seed) })
+		t.Run(name, func(t *testing.T) { simulateSpread(t, seed, spreadMix{}) })
 	}
 }
 
-func simulateSpread(t *testing.T, seed uint64) {
+func simulateSpread(t *testing.T, seed uint64, mix spreadMix) {
 	t.Parallel()
-	run(t, seed, 3, majority+syncFlush+registers+[]string{"", guarded}[seed%2], func(r *rig) {
-		s := &spread{world: newWorld(r), nameServer: r.startNameServer()}
-		defer s.nameServer.end(false)
+	names := registers
+	if mix.secondName {
+		names = registersTwice
+	}
+	run(t, seed, 3, majority+syncFlush+popsFromEnd+names+[]string{"", guarded}[seed%2], func(r *rig) {
+		r.note("mix: %+v", mix)
+		s := &spread{world: newWorld(r), spreadMix: mix, nameServers: []*machine{r.startNameServer()}}
+		defer s.nameServers[0].end(false)
+		if mix.secondName {
+			second := r.newMachine("namesrv2", 42, nameServerPort)
+			second.start()
+			defer second.end(false)
+			s.nameServers = append(s.nameServers, second)
+		}
 		r.startStranger()
 		s.other, r.stranger = r.stranger.machine, nil // it fails too, so it keeps to its own address
 		defer s.other.end(false)
@@ -59,7 +95,7 @@ func simulateSpread(t *testing.T, seed uint64) {
 func (s *spread) episode(topic string) {
 	r := s.world.rig
 	s.newcomers, s.created = &newcomers{rig: r, topic: topic, session: r.newSession(r.clients, topic)}, false
-	s.acknowledged, s.arrivals = s.world.acknowledged, len(r.sessions)
+	s.acknowledged, s.arrivals, s.queues = s.world.acknowledged, len(r.sessions), 1+s.moreQueues
 	s.stopConsumers(r.awaitService())
 	s.workloads = []workload{{s.session, s.step}}
 	defer s.stopClients()
@@ -67,7 +103,7 @@ func (s *spread) episode(topic string) {
 	if early {
 		s.startClients()
 	}
-	for range r.rnd.IntN(3) {
+	for range r.rnd.IntN(1 + 2*len(s.nameServers)) {
 		s.strikeOutside()
 		s.pass(s.someTime())
 	}
@@ -79,10 +115,17 @@ func (s *spread) episode(topic string) {
 	} else {
 		s.mixedFaults()
 	}
+	if s.secondName {
+		s.strikeOutside()
+	}
 	s.pass(r.upTo(pick(r.rnd, time.Second, time.Minute)))
 	s.other.revive()
-	s.nameServer.revive()
-	r.must(s.repairAll(), putTopicWith(topic, 1, longReserve))
+	for _, m := range s.nameServers {
+		m.revive()
+	}
+	master := s.repairAll()
+	r.must(master, s.putTopic()) // a late request may have set an earlier count of queues
+	s.members = slices.DeleteFunc(s.members, func(c *newcomer) bool { return c.queueID >= s.queues })
 	elapse(r.upTo(pick(r.rnd, time.Second, time.Minute, 10*time.Minute)))
 	s.newcomers.finish()
 	r.await("the other group has a master", func() bool { return s.other.process.leads() == nil })
@@ -95,11 +138,19 @@ func (s *spread) stopConsumers(master *machine) {
 	history := pick(r.rnd, "exists", "exists", "deleted", "never")
 	r.note("at the other group, the topic %s: %s", s.topic, history)
 	if history != "never" {
-		r.must(s.other, putTopic(s.topic, 1))
-		r.must(s.other, r.newMessage(plain, s.topic, 0).request())
-		c := s.newcomers.add(master, "clustering", r.credentials())
-		r.must(s.other, putGroup(c.group, 16))
-		r.must(s.other, commit(c.group, slot{s.topic, 0, 1}))
+		r.must(s.other, putTopic(s.topic, int(s.queues)))
+		r.must(s.other, r.newMessage(plain, s.topic, s.queues-1).request())
+		s.newcomers.add(master, "clustering", r.credentials())
+		if s.pops {
+			for _, kind := range []string{"popping", "ordered"} {
+				c := s.newcomers.add(master, kind, r.credentials())
+				c.pops = &popper{group: c.group, topic: s.topic, invisible: invisibleTime, orderly: kind == "ordered"}
+			}
+		}
+		for _, c := range s.members {
+			r.must(s.other, putGroup(c.group, 16))
+			r.must(s.other, commit(c.group, slot{s.topic, s.queues - 1, 1}))
+		}
 	}
 	c := s.newcomers.add(master, "broadcasting", r.credentials())
 	c.model = body.Broadcasting
@@ -111,31 +162,46 @@ func (s *spread) stopConsumers(master *machine) {
 	c.client.Drop(s.other.addr())
 	if c.report = nil; history == "deleted" {
 		r.must(s.other, deleteTopic(s.topic))
-		r.must(s.nameServer, request(codec.ReqDeleteTopicInNamesrv, &codec.TopicRequestHeader{Topic: s.topic}, nil))
+		for _, m := range s.nameServers {
+			r.must(m, request(codec.ReqDeleteTopicInNamesrv, &codec.TopicRequestHeader{Topic: s.topic}, nil))
+		}
 	}
 	elapse(time.Minute)
 	for _, c := range s.members {
 		c.due = time.Now().Add(r.upTo(pick(r.rnd, 10*time.Second, time.Minute)))
+		c.drops = s.drops
+		for id := int32(1); id < s.queues+s.addedQueues && c.pops == nil; id++ {
+			sibling := *c // on the same connection
+			sibling.queueID, sibling.owed = id, maps.Clone(c.owed)
+			s.members = append(s.members, &sibling)
+		}
 	}
 }
 
-// step lets no consumer start before a message has been acknowledged, since it would begin at offset 0 anyway.
+func (s *spread) putTopic() *codec.Command { return putTopicWith(s.topic, int(s.queues), longReserve) }
+
+// step lets no consumer start before a message has been acknowledged, since it would begin at offset 0 anyway. It may
+// take further queues that are empty. Sends also go to a queue whose creation has got no answer, since routes may show it.
 func (s *spread) step() {
 	switch c := pick(s.session.rnd, s.members...); {
 	case !s.created:
-		s.created = succeeded(s.call(putTopicWith(s.topic, 1, longReserve), "create the topic"))
+		s.created = succeeded(s.call(s.putTopic(), fmt.Sprint("set the topic's queues to ", s.queues)))
 		s.send()
-	case s.session.rnd.IntN(2) == 0 || len(c.owed) == 0 && c.at < 0:
+	case c.queueID >= s.queues:
+		if s.session.rnd.IntN(8) == 0 {
+			s.queues, s.created = s.queues+1, false
+		}
+	case s.session.rnd.IntN(2) == 0 || len(c.owed) == 0 && c.at < 0 && c.queueID == 0:
 		s.send()
 	case time.Now().After(c.due):
 		s.advance(c)
 	}
 }
 
-// strikeOutside does something to the other group or the name server.
+// strikeOutside does something to the other group or a name server.
 func (s *spread) strikeOutside() {
 	r := s.world.rig
-	m := pick(r.rnd, s.other, s.other, s.nameServer)
+	m := pick(r.rnd, append([]*machine{s.other, s.other}, s.nameServers...)...)
 	switch n := r.rnd.IntN(6); {
 	case !m.running():
 		m.revive()
@@ -149,6 +215,9 @@ func (s *spread) strikeOutside() {
 		r.cutPower(m)
 	default:
 		f := linkFault{from: s.victim(), to: m, delay: pick(r.rnd, lateLog, 1500*time.Millisecond, forever)}
+		if s.secondName && m != s.other && r.rnd.IntN(2) == 0 {
+			f.from = s.other // so the name servers disagree about it
+		}
 		r.note("delay %v -> %v by %v", f.from, f.to, f.delay)
 		r.net.add(f)
 	}

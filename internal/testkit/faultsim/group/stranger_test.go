@@ -23,7 +23,7 @@ type stranger struct {
 func (r *rig) startStranger() {
 	s := &stranger{r.newMachine("stranger", 41, brokerPort), rand.New(rand.NewPCG(r.seed, 3))}
 	s.disk, s.settings, r.stranger = vfs.NewMem(), strangerSettings, s
-	for _, shared := range []string{guarded, balanced, registers} {
+	for _, shared := range []string{guarded, balanced, registers, registersTwice} {
 		if r.has(shared) {
 			s.settings += shared
 		}
