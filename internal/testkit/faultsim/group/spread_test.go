@@ -64,6 +64,13 @@ func TestTopicSpreadsDuringRareFaults(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) { simulateSpread(t, seed, spreadMix{}) })
 	}
+	for name, seed := range map[string]uint64{
+		"a broadcaster reconnects and pulls before its heartbeat":  1013,
+		"an answer comes while a consumer reconnects":              1014,
+		"the other group dies unasked while a name server is dark": 1414,
+	} {
+		t.Run(name, func(t *testing.T) { simulateSpread(t, seed, drawSpreadMix(seed)) })
+	}
 }
 
 func simulateSpread(t *testing.T, seed uint64, mix spreadMix) {
