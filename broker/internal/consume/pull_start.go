@@ -159,19 +159,20 @@ func (q *Pull) beginBroadcast(starts *clients.Starts, members *conn.Consumers) (
 		return pullWouldWait, true
 	}
 	since, lastSkipped := never, queuestart.StoredBy(st, topic, id, pull.From-1)
-	if lastSkipped >= pull.Horizon || q.relayed() || q.idleSince() != 0 {
+	waited, owed := q.Millis-pull.FirstAt, never
+	if q.MayBeSDK && q.Forwarded == 0 && members != nil && clients.SessionOf(q.Conn).AwaitsHeartbeat(waited, q.svc.o.Clock) {
+		// It may be any of the members that are owed earlier messages. Its heartbeat will tell.
+		owed = cmp.Or(q.svc.o.Stale.EarliestIdle(q.reader()), never)
+	}
+	if lastSkipped >= min(pull.Horizon, owed) || q.relayed() || q.idleSince() != 0 {
 		if since, outcome, done = q.reportedStart(pull, id); done {
 			return outcome, true
 		}
 	}
-	if waited := q.Millis - pull.FirstAt; pull.AtEnd && q.MayBeSDK && q.Forwarded == 0 && members != nil &&
-		clients.SessionOf(q.Conn).AwaitsHeartbeat(waited, q.svc.o.Clock) {
-		// It may be any of the members that are owed earlier messages. Its heartbeat will tell.
-		if owed := q.svc.o.Stale.EarliestIdle(q.reader()); owed != 0 && owed < since && owed <= lastSkipped {
-			if since = owed; waited < clients.HeartbeatWaitMillis {
-				_, outcome = q.refuse(codec.RespSubscriptionNotExist, awaitsHeartbeat, 0)
-				return outcome, true
-			}
+	if owed < since && owed <= lastSkipped && (pull.AtEnd || q.choseStart(pull)) { // perhaps on an earlier connection
+		if since = owed; waited < clients.HeartbeatWaitMillis {
+			_, outcome = q.refuse(codec.RespSubscriptionNotExist, awaitsHeartbeat, 0)
+			return outcome, true
 		}
 	}
 	if pull.HeartbeatAt > 0 && (pull.NewQueue || pull.AtEnd && !q.hasBegin) {
