@@ -214,7 +214,7 @@ func (svc *Service) round(periodic bool) {
 	checks := periodic || since != 0
 	if checks {
 		failure = svc.checkBrokers(svc.absence != nil && (periodic || absentSince != 0), func() {
-			if svc.listedIn = cmp.Or(began, svc.listedIn); since != 0 {
+			if svc.listedIn = cmp.Or(began, svc.listedIn); since != 0 || len(svc.open) > 0 { // its broker may have gone
 				remembered, _ := svc.o.Registrar.Remembered(true) // recallBrokers asks again
 				svc.noteUnanswered(changed, since, remembered, false)
 			}
