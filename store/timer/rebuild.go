@@ -105,7 +105,10 @@ func (s *TimerMessageStore) rebuild(cause error) {
 // its offset.
 func (s *TimerMessageStore) rebuildAfterCut() {
 	cut := s.takeCut()
-	if cut == math.MaxInt64 || s.queueOffset == s.o.Store.MinOffset(codec.TimerTopic, 0) {
+	if cut == math.MaxInt64 {
+		return
+	} else if first := s.o.Store.MinOffset(codec.TimerTopic, 0); s.queueOffset == first ||
+		s.queueOffset < first && cut > s.o.Store.MinPhyOffset() {
 		return
 	}
 	if last := s.o.Store.QueueEntries(codec.TimerTopic, 0, s.queueOffset-1, 1); len(last) > 0 && last[0].PhyOffset < cut {

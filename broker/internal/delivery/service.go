@@ -100,7 +100,11 @@ func (svc *Service) Load() error {
 	svc.inherit()
 	s, err := svc.loadEngines()
 	svc.current.Store(s)
-	return err
+	if err != nil || s.Timer == nil || !svc.o.Self.IsSlave() || svc.o.Config.Broker().EnableControllerMode {
+		return err
+	}
+	// A slave's log may be cut before its timer starts, perhaps in a later run. With this checkpoint, it starts by a rebuild.
+	return s.Timer.Follow(s.Timer.Checkpoint())
 }
 
 // Engines returns the current engines.
