@@ -130,7 +130,7 @@ func (node *Node) groupChanged(c *member.Change) {
 		if node.halfEscape != nil {
 			node.halfEscape.Forget()
 		}
-		node.o.State.DropProgress(sharedHalfOffset)
+		node.o.State.DropProgress(node.isProgress)
 		return
 	}
 	node.o.Log.Warn("this slave acts as master: it delivers delayed and timed messages", "enableRemoteEscape",

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"slices"
+	"strings"
 	"time"
 
 	"skylark/broker/internal/tasks"
@@ -124,13 +125,25 @@ func (node *Node) hasSlaveOn(host string) bool {
 	})
 }
 
-// The keys of the transactions' progress among the consumer offsets, and in state records.
-const (
-	halfOffsets      = codec.HalfTopic + codec.TopicGroupSeparator + codec.TransGroup
-	sharedHalfOffset = halfOffsets + codec.TopicGroupSeparator + "0"
-)
+// halfOffsets is the key of the transactions' progress among the consumer offsets.
+const halfOffsets = codec.HalfTopic + codec.TopicGroupSeparator + codec.TransGroup
 
-// recoverProgress copies consumer offsets and the progress of delays, timers and transactions from a slave (Java
+func (node *Node) reviveTopic() string {
+	return codec.ReviveTopic(node.o.Config.Broker().BrokerClusterName)
+}
+
+// reviveOffsets is the key of POP's progress among the consumer offsets.
+func (node *Node) reviveOffsets() string {
+	return node.reviveTopic() + codec.TopicGroupSeparator + codec.ReviveGroup
+}
+
+// isProgress reports whether a consumer offset in a state record is the progress of transactions or of POP.
+func (node *Node) isProgress(key string) bool {
+	return strings.HasPrefix(key, halfOffsets+codec.TopicGroupSeparator) ||
+		strings.HasPrefix(key, node.reviveOffsets()+codec.TopicGroupSeparator)
+}
+
+// recoverProgress copies consumer offsets and the progress of delays, timers, transactions and POP from a slave (Java
 // syncMetadataReverse). It is the only way in which a master learns that progress. A slave passes over the messages before
 // its log without handling them, so none of its progress counts while a message waits there.
 func (node *Node) recoverProgress(ctx context.Context, addr string) error {
@@ -139,8 +152,11 @@ func (node *Node) recoverProgress(ctx context.Context, addr string) error {
 	if err != nil {
 		return err
 	}
-	half := min(w.OffsetTable[halfOffsets][0], node.o.Store.NextOffset(codec.HalfTopic, 0)) // its log may have been longer
+	// The slave's log may have been longer. CorrectReviveOffsets does the same for the revive offsets.
+	half := min(w.OffsetTable[halfOffsets][0], node.o.Store.NextOffset(codec.HalfTopic, 0))
+	revived := w.OffsetTable[node.reviveOffsets()]
 	delete(w.OffsetTable, halfOffsets)
+	delete(w.OffsetTable, node.reviveOffsets())
 	if n := node.o.Tables.Offsets.TakeBack(w); n > 0 {
 		node.o.Log.Warn("consumer offsets taken back from a slave", "remote", addr, "queues", n)
 	}
@@ -167,8 +183,13 @@ func (node *Node) recoverProgress(ctx context.Context, addr string) error {
 			"remote", addr, "phyOffset", its.Min)
 		return nil
 	}
-	if own, _ := node.o.Tables.Offsets.Query(codec.TransGroup, codec.HalfTopic, 0); half > max(own, 0) {
-		if err := node.o.Tables.Offsets.Commit(node.o.Self.StoreHost(), codec.TransGroup, codec.HalfTopic, 0, half); err != nil {
+	if half > 0 {
+		if err := node.advance(codec.TransGroup, codec.HalfTopic, 0, half); err != nil {
+			return err
+		}
+	}
+	for id, at := range revived {
+		if err := node.advance(codec.ReviveGroup, node.reviveTopic(), id, at); err != nil {
 			return err
 		}
 	}
@@ -179,4 +200,12 @@ func (node *Node) recoverProgress(ctx context.Context, addr string) error {
 		return nil
 	}
 	return engines.Timer.Follow(cp)
+}
+
+// advance commits an offset unless the group is that far already.
+func (node *Node) advance(group, topic string, id int32, at codec.QueueOffset) error {
+	if own, ok := node.o.Tables.Offsets.Query(group, topic, id); ok && at <= own {
+		return nil
+	}
+	return node.o.Tables.Offsets.Commit(node.o.Self.StoreHost(), group, topic, id, at)
 }

@@ -243,12 +243,10 @@ func (node *Node) giveOwnOffsets(ctx context.Context) error {
 	own, logged := node.o.State.OwnOffsets()
 	ctx, cancel := context.WithTimeout(ctx, passTimeout)
 	defer cancel()
-	if _, has := own[sharedHalfOffset]; has && !node.o.Self.Acting.Load() { // it has acted before a restart
-		node.o.State.DropProgress(sharedHalfOffset)
-	}
-	given := 0
+	given, hasActed := 0, false
 	for key, value := range own {
-		if key == sharedHalfOffset { // the master takes it or leaves it in recoverProgress
+		if node.isProgress(key) { // the master takes it or leaves it in recoverProgress
+			hasActed = true
 			continue
 		}
 		a, err := offset.ParseShared(key, value)
@@ -264,6 +262,9 @@ func (node *Node) giveOwnOffsets(ctx context.Context) error {
 		if node.o.State.DropOwnOffset(key, value); given == maxOwnOffsets {
 			break
 		}
+	}
+	if hasActed && !node.o.Self.Acting.Load() { // before a restart
+		node.o.State.DropProgress(node.isProgress)
 	}
 	if given > 0 {
 		node.o.Log.Warn("groups were further here than on the master, which was told", "queues", given)

@@ -320,19 +320,23 @@ func (l *Log) OwnOffsets() (own, logged tablelog.Entries) {
 }
 
 // DropProgress takes back the progress that this slave has made as acting master: that of the delay levels, and the consumer
-// offset with the given key.
-func (l *Log) DropProgress(key string) {
+// offsets whose keys isProgress accepts.
+func (l *Log) DropProgress(isProgress func(key string) bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.catchUp(); l.polling || !l.HasImage() {
 		return
 	}
 	l.settle()
-	delete(l.own[Offsets], key)
-	l.saved.ownChanged = true
 	var undo batch
 	undo[Delays] = l.tables[Delays].Snapshot().Diff(l.image[Delays])
-	undo.add(Offsets, tablelog.Entries{key: l.image[Offsets][key]})
+	for key := range l.own[Offsets] {
+		if isProgress(key) {
+			delete(l.own[Offsets], key)
+			l.saved.ownChanged = true
+			undo.add(Offsets, tablelog.Entries{key: l.image[Offsets][key]})
+		}
+	}
 	l.report(l.applyToTables(&undo))
 }
 

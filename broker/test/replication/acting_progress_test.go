@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -240,4 +241,67 @@ func TestMasterServesWhatReplacesTheEndOfTheActingSlavesLog(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The slave's log is cut while its timer is not running.
+func TestMasterServesWhatReplacesTheLogOfAStoppedSlave(t *testing.T) {
+	eachHeldKind(t, func(g *actingGroup) {
+		g.startSlave(vfs.NewMem(), "")
+		g.send(g.master, "copied")
+		g.awaitSlave()
+		afterPowerLoss := g.master.Setup.FS.(*vfs.MemFS).CloneAll()
+		g.send(g.master, "lost")
+		g.awaitSlave()
+		g.master.HangUpAndStop()
+		g.awaitActing("lost")
+		g.slave.HangUpAndStop()
+
+		g.master = g.start(afterPowerLoss, holding)
+		g.startSlave(g.slave.Setup.FS, "")
+		g.awaitSlave()
+		g.send(g.master, "replacement")
+		g.send(g.master, "next")
+		g.awaitSlave()
+		g.restartSlave()
+		g.master.HangUpAndStop()
+		g.awaitActing("next")
+		require.Contains(g, append(g.comeBack(), g.served(g.other)...), "replacement")
+	})
+}
+
+// The check point has left the timer, so only the revive offset says whether its message was returned.
+func TestMasterReturnsWhatWasPoppedBeforeTheActingSlavesLog(t *testing.T) {
+	shared := "namesrvAddr=" + StartNameServer(t) + "\nmappedFileSizeCommitLog=65536\ntimerPrecisionMs=100\n"
+	g := &actingGroup{T: t, conf: shared + PopConf + strings.Replace(actingConf, delayLevels, "", 1)}
+	g.master = g.start(vfs.NewMem(), delivering+"reviveQueueNum=1\nreviveInterval=3600000\n")
+	g.master.CreateTopic("T", 1, codec.PermRead|codec.PermWrite)
+	g.master.CreateTopic("filler", 1, codec.PermRead|codec.PermWrite)
+	g.master.CreateGroup("g", nil)
+	g.master.Eventually(func() bool { // POP starts a moment after the broker is online
+		return g.master.Do(PopRequest("T", -1, 1, time.Second, 0, nil)).Code == codec.RespPollingTimeout
+	})
+	revive := g.master.Pop().ReviveTopic()
+	g.master.MustSend("T", 0, "", "lacking")
+	g.master.WaitQueue("T", 0, 1)
+	require.Len(t, g.master.PopN("T", 1, 100*time.Millisecond), 1)
+	g.master.WaitQueue(revive, 0, 1)
+	g.master.FillFiles("filler", 2)
+	g.startSlave(vfs.NewMem(), "syncFromLastFile=true\nreviveQueueNum=1\n")
+	g.awaitSlave()
+	g.master.HangUpAndStop()
+	g.slave.Eventually(g.slave.Pop().Acting)
+	g.slave.Eventually(func() bool { _, ok := g.slave.Offsets.Query(codec.ReviveGroup, revive, 0); return ok })
+
+	g.resumeMaster(g.master.Setup.FS, delivering+"reviveQueueNum=1\nreviveInterval=10\n")
+	g.master.MustSend("T", 0, "", "new")
+	var again []string
+	g.master.Eventually(func() bool {
+		for _, m := range g.master.PopN("T", 32, 100*time.Millisecond) {
+			if m.Reconsume > 0 {
+				again = append(again, m.Body)
+			}
+		}
+		return slices.Contains(again, "new")
+	})
+	require.Contains(t, again, "lacking")
 }
