@@ -25,7 +25,7 @@ func (node *Node) initMembers() {
 	if !c.EnableSlaveActingMaster || c.EnableControllerMode {
 		return
 	}
-	node.members = member.New(c.BrokerId)
+	node.members, node.startEnds = member.New(c.BrokerId), node.waitingEnds()
 	node.o.Self.Isolated.Store(node.o.Config.Store().TotalReplicas > 1 && !c.SkipPreOnline &&
 		len(node.o.Registrar.Servers()) > 0)
 }

@@ -174,6 +174,7 @@ type Node struct {
 	regrouping slowlock.Mutex // held from a change of members until its effects, which may wait for the master
 	aliveCount atomic.Int32   // replicas that the name server knows; 0 until it was asked
 	halfEscape *transaction.EscapeService
+	startEnds  queueEnds // before the first request; nil without enableSlaveActingMaster
 
 	gate     *forward.Gate
 	leaving  atomic.Bool // see Leave

@@ -9,6 +9,7 @@ import (
 
 	"skylark/broker/internal/tasks"
 	"skylark/codec"
+	"skylark/codec/body"
 	"skylark/ha"
 	"skylark/internal/clock"
 	"skylark/internal/protocol"
@@ -143,24 +144,39 @@ func (node *Node) isProgress(key string) bool {
 		strings.HasPrefix(key, node.reviveOffsets()+codec.TopicGroupSeparator)
 }
 
+// queueEnds has the offset of the next message by topic and queue.
+type queueEnds map[string]map[int32]codec.QueueOffset
+
+// waitingEnds returns the ends of the queues that the progress of a slave is about.
+func (node *Node) waitingEnds() queueEnds {
+	ends := queueEnds{}
+	for _, topic := range []string{codec.ScheduleTopic, codec.TimerTopic, codec.HalfTopic, node.reviveTopic()} {
+		ends[topic] = map[int32]codec.QueueOffset{}
+		for _, id := range node.o.Store.Queues(topic) {
+			ends[topic][id] = node.o.Store.NextOffset(topic, id)
+		}
+	}
+	return ends
+}
+
 // recoverProgress copies consumer offsets and the progress of delays, timers, transactions and POP from a slave (Java
 // syncMetadataReverse). It is the only way in which a master learns that progress. A slave passes over the messages before
-// its log without handling them, so none of its progress counts while a message waits there.
+// its log without handling them, so none of its progress counts while a message waits there. Nor does it count beyond
+// startEnds: the slave's log may have been longer, and an isolated master gives those offsets to new messages.
 func (node *Node) recoverProgress(ctx context.Context, addr string) error {
 	c, engines := node.o.Registrar.GroupClient(), node.o.Services.Delivery.Engines()
 	w, err := tablesync.FetchOffsets(ctx, c, addr)
 	if err != nil {
 		return err
 	}
-	// The slave's log may have been longer. CorrectReviveOffsets does the same for the revive offsets.
-	half := min(w.OffsetTable[halfOffsets][0], node.o.Store.NextOffset(codec.HalfTopic, 0))
+	half := min(w.OffsetTable[halfOffsets][0], node.startEnds[codec.HalfTopic][0])
 	revived := w.OffsetTable[node.reviveOffsets()]
 	delete(w.OffsetTable, halfOffsets)
 	delete(w.OffsetTable, node.reviveOffsets())
 	if n := node.o.Tables.Offsets.TakeBack(w); n > 0 {
 		node.o.Log.Warn("consumer offsets taken back from a slave", "remote", addr, "queues", n)
 	}
-	delays, err := c.Do(ctx, addr, codec.NewRequest(codec.ReqGetAllDelayOffset))
+	delays, err := node.fetchDelays(ctx, addr)
 	if err != nil {
 		return err
 	}
@@ -173,6 +189,7 @@ func (node *Node) recoverProgress(ctx context.Context, addr string) error {
 		if err != nil {
 			return err
 		}
+		cp.LastTimerQueueOffset = min(cp.LastTimerQueueOffset, int64(node.startEnds[codec.TimerTopic][0]))
 	}
 	its, err := node.logRange(ctx, addr) // after the progress, because the slave may delete files at any time
 	if err != nil {
@@ -189,17 +206,36 @@ func (node *Node) recoverProgress(ctx context.Context, addr string) error {
 		}
 	}
 	for id, at := range revived {
+		if at = min(at, node.startEnds[node.reviveTopic()][id]-1); at < 0 { // it names the last record, not the next
+			continue
+		}
 		if err := node.advance(codec.ReviveGroup, node.reviveTopic(), id, at); err != nil {
 			return err
 		}
 	}
-	if err := engines.Schedule.Follow(delays.Body); err != nil {
+	if err := engines.Schedule.Follow(delays); err != nil {
 		return err
 	}
 	if engines.Timer == nil || cp.DataVersion.Compare(engines.Timer.Checkpoint().DataVersion) < 0 {
 		return nil
 	}
 	return engines.Timer.Follow(cp)
+}
+
+// fetchDelays returns a slave's delay offsets, limited to startEnds.
+func (node *Node) fetchDelays(ctx context.Context, addr string) ([]byte, error) {
+	answer, err := node.o.Registrar.GroupClient().Do(ctx, addr, codec.NewRequest(codec.ReqGetAllDelayOffset))
+	if err != nil {
+		return nil, err
+	}
+	var w body.DelayOffsetSerializeWrapper
+	if err := body.Decode(answer.Body, &w); err != nil {
+		return nil, err
+	}
+	for level, at := range w.OffsetTable {
+		w.OffsetTable[level] = min(at, node.startEnds[codec.ScheduleTopic][level-1])
+	}
+	return body.Encode(&w)
 }
 
 // advance commits an offset unless the group is that far already.

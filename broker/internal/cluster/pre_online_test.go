@@ -76,6 +76,31 @@ func TestMasterComesOnlineWithTheProgressOfTheSlaveThatActed(t *testing.T) {
 	}
 }
 
+// The acting master of another group may send check points, which get the offsets of those that this master has lost.
+func TestAdoptedReviveOffsetsEndBeforeWhatTheMasterTookSinceItsStart(t *testing.T) {
+	runGroup(t, func(g *testGroup) {
+		g.startNameServer()
+		slave, master := g.open(actingGroup+fixedSlave), g.open(actingGroup)
+		revive := master.reviveTopic()
+		put := func(id int32) {
+			require.NoError(g, master.e.Store.Append(&codec.Message{Topic: revive, QueueID: id, Body: []byte("{}"),
+				BornHost: servicetest.Remote, StoreHost: servicetest.Remote}).Err)
+			master.e.Count(revive, id)
+		}
+		g.list(slave)
+		g.start(slave)
+		put(0)
+		g.block(master.addr, namesrvAddr)
+		g.start(master)
+		for id := range int32(2) {
+			require.NoError(g, slave.e.Offsets.Commit(servicetest.Remote, codec.ReviveGroup, revive, id, 1))
+			put(id)
+		}
+		require.NoError(g, master.recoverProgress(g.Context(), slave.addr))
+		require.Equal(g, map[int32]codec.QueueOffset{0: 0}, master.e.Offsets.Offsets(codec.ReviveGroup, revive))
+	})
+}
+
 func TestSlaveThatCannotGiveItsOffsetsDelaysTheMasterOnlyBriefly(t *testing.T) {
 	for want, slave := range map[time.Duration]func(_ string, _, resp *codec.Command){
 		0:              peer{}.serve, // RocketMQ does not know the request

@@ -198,7 +198,7 @@ func (t *term) startEngines() error {
 		return nil
 	}
 	t.delivering, t.ends = true, append(t.ends, t.stopEngines)
-	node.correctReviveOffsets()
+	node.correctReviveOffsets() // a slave of an earlier release commits its own like consumer offsets
 	wasSlave := node.client != nil || node.sync.Load() != nil
 	if node.controlled != nil {
 		defer node.o.Services.Receive.Start(wasSlave)

@@ -1,6 +1,8 @@
 package replication_test
 
 import (
+	"context"
+	"net"
 	"slices"
 	"strings"
 	"testing"
@@ -10,6 +12,7 @@ import (
 
 	. "skylark/broker/internal/brokertest"
 	"skylark/broker/internal/waiting"
+	"skylark/client"
 	"skylark/codec"
 	"skylark/internal/vfs"
 )
@@ -304,4 +307,44 @@ func TestMasterReturnsWhatWasPoppedBeforeTheActingSlavesLog(t *testing.T) {
 		return slices.Contains(again, "new")
 	})
 	require.Contains(t, again, "lacking")
+}
+
+// A producer with a cached route reaches the master before it is online, and its message gets the offset of a lost one.
+func TestMasterServesWhatItTookBeforeItWasOnline(t *testing.T) {
+	eachHeldKind(t, func(g *actingGroup) {
+		g.startSlave(vfs.NewMem(), "")
+		g.send(g.master, "copied")
+		g.awaitSlave()
+		afterPowerLoss := g.master.Setup.FS.(*vfs.MemFS).CloneAll()
+		g.send(g.master, "lost")
+		g.awaitSlave()
+		g.slave.HangUpAndStop()
+		g.master.HangUpAndStop()
+
+		reachable, connect := context.WithCancel(g.Context())
+		defer connect()
+		g.master = Start(g.T, Setup{Conf: g.conf + delivering, FS: afterPowerLoss,
+			Prepare: func(b *Broker) { b.Options.ListenHA = "127.0.0.1:0" },
+			Namesrv: client.DialerFunc(func(ctx context.Context, network, addr string) (net.Conn, error) {
+				select {
+				case <-reachable.Done():
+				case <-ctx.Done():
+				}
+				return new(net.Dialer).DialContext(ctx, network, addr)
+			})})
+		g.send(g.master, "replacement")
+		if g.queue == codec.TimerTopic { // the timer's progress covers only what was due when the slave acted
+			g.master.WaitQueue(g.queue, 0, 2)
+			due := waiting.Number(&g.master.All(g.queue, 0)[1], codec.PropTimerOutMs)
+			g.other.Eventually(func() bool { return time.Now().UnixMilli() > due+200 }) // two steps of the wheel
+		}
+		g.startSlave(g.slave.Setup.FS, "")
+		g.awaitActing("lost")
+		require.True(g, g.master.Self.Isolated.Load())
+		connect()
+		g.master.Eventually(func() bool { return !g.master.Self.Isolated.Load() })
+		g.send(g.master, "new")
+		g.master.Eventually(func() bool { return slices.Contains(g.served(g.master), "new") })
+		require.Equal(g, []string{"replacement", "new"}, g.served(g.master))
+	})
 }
