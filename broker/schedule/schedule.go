@@ -16,6 +16,7 @@ import (
 	"skylark/internal/chans"
 	"skylark/internal/clock"
 	"skylark/internal/shared/storeerr"
+	"skylark/internal/slowlock"
 	"skylark/internal/vfs"
 	"skylark/store"
 )
@@ -87,6 +88,8 @@ type ScheduleMessageService struct {
 	closed sync.Once
 	began  atomic.Bool
 	dirty  atomic.Bool
+	// delivering is held from asking Paused to the last change of an offset. A delivery may wait for another broker.
+	delivering slowlock.Mutex
 
 	// The goroutine's own.
 	pending *snapshot
@@ -283,11 +286,20 @@ func (s *ScheduleMessageService) pause() time.Duration {
 	return pausePoll
 }
 
+// AwaitPause waits for the deliveries in flight. Options.Paused must be true already. The service then changes no offset
+// until the pause ends.
+func (s *ScheduleMessageService) AwaitPause() {
+	s.delivering.Lock()
+	defer s.delivering.Unlock()
+}
+
 // idleSleep is how long the service sleeps when nothing waits; a wake ends it.
 const idleSleep = time.Hour
 
 // deliverDue serves every level that may have something and returns the time to the next due message.
 func (s *ScheduleMessageService) deliverDue() time.Duration {
+	s.delivering.Lock()
+	defer s.delivering.Unlock()
 	if s.o.Paused != nil && s.o.Paused() {
 		return s.pause()
 	}

@@ -130,6 +130,7 @@ func (node *Node) groupChanged(c *member.Change) {
 		if node.halfEscape != nil {
 			node.halfEscape.Forget()
 		}
+		node.o.Services.Delivery.Engines().Schedule.AwaitPause()
 		node.o.State.DropProgress(node.isProgress)
 		return
 	}

@@ -180,9 +180,11 @@ func (g *testGroup) list(members ...*testMember) {
 }
 
 // open builds a member that others cannot reach yet.
-func (g *testGroup) open(conf string) *testMember {
+func (g *testGroup) open(conf string) *testMember { return g.openOn(vfs.NewMem(), conf) }
+
+func (g *testGroup) openOn(disk *vfs.MemFS, conf string) *testMember {
 	port := 100 + 10*len(g.members)
-	m := &testMember{e: servicetest.Open(g.T, vfs.NewMem(), "brokerIP1="+host+"\nbrokerIP2="+host+"\n"+conf),
+	m := &testMember{e: servicetest.Open(g.T, disk, "brokerIP1="+host+"\nbrokerIP2="+host+"\n"+conf),
 		addr: fmt.Sprint(host, ":", port), haAddr: fmt.Sprint(host, ":", port+1)}
 	require.NoError(g, m.e.Self.Advertise(port))
 	require.NoError(g, m.e.Self.AdvertiseHA(port+1))

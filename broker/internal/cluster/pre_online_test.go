@@ -167,6 +167,51 @@ func TestSlaveActsIfTheMasterLeavesWhileItIsAskedForItsAddress(t *testing.T) {
 	})
 }
 
+// The delivery ends after the master is back without that message, and has given its offset to another one.
+func TestSlaveDropsTheProgressOfADeliveryThatOutlastsItsActing(t *testing.T) {
+	runGroup(t, func(g *testGroup) {
+		const conf = actingGroup + "enableRemoteEscape=true\n"
+		g.startNameServer()
+		master := g.start(g.open(conf))
+		g.list(master)
+		slave := g.open(conf + fixedSlave)
+		sent, answer := make(chan string, 2), make(chan struct{})
+		slave.e.SendDue = func(m *codec.Message) error {
+			sent <- string(m.Body)
+			select {
+			case <-answer:
+			case <-g.Context().Done():
+			}
+			return nil
+		}
+		g.awaitMaster(master, g.start(slave))
+		delay := func(text string) {
+			put := master.e.Store.Append(&codec.Message{Topic: codec.ScheduleTopic, Body: []byte(text),
+				BornHost: servicetest.Remote, StoreHost: servicetest.Remote,
+				Properties: []byte("DELAY\x011\x02REAL_TOPIC\x01T\x02REAL_QID\x010\x02")})
+			g.await("the copy", func() bool { return slave.e.Store.DispatchedWhere() >= put.EndOffset })
+		}
+		requireActingDelivers := func(text string) {
+			g.part(master) // before the message is due
+			g.list(slave)
+			g.await(text, func() bool { return len(sent) > 0 })
+			require.Equal(g, text, <-sent)
+		}
+		afterPowerLoss := master.e.FS.CloneAll()
+		delay("lost")
+		requireActingDelivers("lost")
+
+		master = g.start(g.openOn(afterPowerLoss, conf))
+		g.await("the master", func() bool { return master.Leads() == nil })
+		g.list(master, slave)
+		g.await("the slave's own role", func() bool { return !slave.o.Self.Acting.Load() })
+		delay("replacement")
+		close(answer)
+		synctest.Wait()
+		requireActingDelivers("replacement")
+	})
+}
+
 func TestActingSlaveWaitsAtItsDamagedRecord(t *testing.T) {
 	for topic, passed := range map[string]func(*servicetest.Env) bool{
 		codec.ScheduleTopic: func(e *servicetest.Env) bool { return e.Delivery.Engines().Schedule.Offsets()[1] > 0 },

@@ -99,6 +99,7 @@ func openState(t *testing.T, e *servicetest.Env) *state.Log {
 	}
 	tables[state.Topics], tables[state.Groups] = e.Topics.Shared(), e.Groups.Shared()
 	tables[state.Offsets], tables[state.Readers] = e.Offsets.Shared(), e.Roster
+	tables[state.Delays] = e.Delivery.SharedDelays()
 	require.NoError(t, log.Open(tables, state.Origin{}))
 	e.Tasks.Go(func() { log.Write(e.Tasks.Stopping()) })
 	return log

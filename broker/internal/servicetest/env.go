@@ -79,6 +79,8 @@ type Env struct {
 	Clients       *clients.Service
 	Delivery      *delivery.Service
 	Retries       *retries.Filters
+	// SendDue plays the broker that takes the messages of an acting master. Set it before one is due.
+	SendDue func(*codec.Message) error
 
 	t       *testing.T
 	arrived atomic.Pointer[func(*store.Arrival)]
@@ -122,7 +124,7 @@ func Open(t *testing.T, fs *vfs.MemFS, conf string) *Env {
 		Producers: e.Producers, Requesters: e.Requesters, Notify: notify, DropPolls: func(uint64) {}})
 	e.Delivery = delivery.New(delivery.Options{Config: e.Config, FS: e.FS, Clock: e.Clock, Log: e.Log, BaseLog: e.Log,
 		Self: e.Self, Store: e.Store, Durable: e.Durable, Stats: e.Stats, Topics: e.Topics, Offsets: e.Offsets,
-		LiveProducers: e.Clients.LiveProducers})
+		LiveProducers: e.Clients.LiveProducers, SendDue: func(m *codec.Message) error { return e.SendDue(m) }})
 	require.NoError(t, e.Delivery.Load())
 	require.NoError(t, e.Store.Start())
 	require.NoError(t, e.Delivery.Promote())
