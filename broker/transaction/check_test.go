@@ -343,3 +343,24 @@ func TestDamagedHalfMessageWaitsForAReplicasCopy(t *testing.T) {
 		s.stop()
 	})
 }
+
+// hidingStore gives no queue entries, as the store of an acting master does at a damaged record.
+type hidingStore struct{ Store }
+
+func (hidingStore) QueueEntries(string, int32, codec.QueueOffset, int) []store.QueueEntry { return nil }
+
+func TestWaitAtADamagedRecordIsLoggedRarelyAndWithItsCause(t *testing.T) {
+	for _, topic := range []string{codec.HalfTopic, codec.OpHalfTopic} {
+		synctest.Test(t, func(t *testing.T) {
+			s := open(t, setup{fs: newFS(t), opened: func(s *system) {
+				m := &codec.Message{Topic: topic, Body: []byte("0"), BornHost: host, StoreHost: host}
+				require.NoError(t, s.store.Append(m).Err)
+				s.store.Dispatch()
+				s.o.Store = hidingStore{s.store}
+			}})
+			after(complainInterval + complainInterval/2)
+			require.Equal(t, 2, s.log.Count("cannot be read"))
+			require.Equal(t, 2, s.log.Count("cannot be read", topic, "damaged"))
+		})
+	}
+}

@@ -112,7 +112,7 @@ func (s *TransactionalMessageService) eachRecord(topic string, from int64, f fun
 			if at < int64(s.o.Store.MinOffset(topic, queue)) || at >= int64(s.o.Store.MaxOffset(topic, queue)) {
 				f(at, nil)
 				at++
-			} else if !s.retryRead(topic, at, nil) {
+			} else if !s.retryRead(topic, at, errWithheld) {
 				return
 			}
 			continue
@@ -135,10 +135,16 @@ func (s *TransactionalMessageService) eachRecord(topic string, from int64, f fun
 	}
 }
 
+// errWithheld is why the store gives no entry for an offset inside a queue.
+var errWithheld = errors.New("transaction: the record is damaged and awaits a replica's copy, or its queue is unreadable")
+
 // retryRead waits before a failed read is repeated. It returns false when the service stops.
 func (s *TransactionalMessageService) retryRead(topic string, at int64, err error) bool {
-	s.o.Log.Error("record of a transaction cannot be read, will be tried again", "topic", topic, "queueOffset", at,
-		"error", err)
+	if now := clock.Steady(s.o.Clock); now >= s.nextComplaint {
+		s.nextComplaint = now + complainInterval.Milliseconds()
+		s.o.Log.Error("record of a transaction cannot be read, will be tried again", "topic", topic, "queueOffset", at,
+			"error", err)
+	}
 	s.interrupted = !s.sleep(time.Second)
 	return !s.interrupted
 }

@@ -25,6 +25,8 @@ type TransactionalMessageService struct {
 	givenUp givenUpList
 	// interrupted tells that the service stopped before load had read everything.
 	interrupted bool
+	// nextComplaint is when load may log a failed read again, in steady ms.
+	nextComplaint int64
 
 	opWake  chan struct{}
 	stop    chan struct{}
