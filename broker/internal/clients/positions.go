@@ -31,6 +31,7 @@ func (e askedEnds) askedAfter(serial uint64) bool { return e.serial > serial && 
 type position struct {
 	subscribes  bool              // it began without an offset, and did not pick the queue itself
 	firstPullAt int64             // ms
+	begunAt     int64             // ms; see Settled
 	noOffset    bool              // its clustering group has none
 	pulled      bool              // see NotePulled
 	unchecked   codec.QueueOffset // see NoteUnchecked, or 0

@@ -135,10 +135,23 @@ func (s *Session) AtEnd(topic string, id int32, at codec.QueueOffset) bool {
 }
 
 // Begun ends First for a queue.
-func (st *Starts) Begun(group, topic string, id int32) {
+func (st *Starts) Begun(group, topic string, id int32, now int64) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	st.begun[groupQueue{group, topic, id}] = true
+	queue := groupQueue{group, topic, id}
+	st.begun[queue], putBounded(st, st.positions, queue).begunAt = true, now
+}
+
+// Settled reports whether Begun was called settleMillis ago. With last, it does not do so again.
+func (st *Starts) Settled(group, topic string, id int32, now int64, last bool) bool {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	p := st.positions[groupQueue{group, topic, id}]
+	settled := p != nil && p.begunAt != 0 && now-p.begunAt > settleMillis
+	if settled && last {
+		p.begunAt = 0
+	}
+	return settled
 }
 
 // begunQueues lists the queues of a topic for which Begun was called.

@@ -65,10 +65,24 @@ func (q *Pull) correctStart() (outcome pullOutcome, done bool) {
 		}
 		starts.NoteRecorded(group, topic, id)
 	}
-	if q.static.queue != nil || q.polls() {
+	if !q.endIdle(starts) {
+		return pullWouldWait, true
+	} else if q.static.queue != nil || q.polls() {
 		return outcome, false
 	}
 	return q.beginBroadcast(starts, members)
+}
+
+// endIdle forgets what a push consumer was owed in a queue once it must have written an offset to its file. Until then, its
+// next run may start at the end again. It returns false if it would have to wait.
+func (q *Pull) endIdle(starts *clients.Starts) bool {
+	id, _ := q.position()
+	if !starts.Settled(q.starter(), q.topic.Name, id, q.Millis, q.MayWait) {
+		return true
+	} else if q.MayWait && q.svc.o.Self.ServesAsMaster() {
+		q.svc.o.Stale.ClearIdle(q.reader())
+	}
+	return q.MayWait
 }
 
 func (q *Pull) fromSDK() bool { return clients.SessionOf(q.Conn).IsSDK(q.MayBeSDK, q.svc.o.Clock) }
@@ -191,7 +205,7 @@ func (q *Pull) beginBroadcast(starts *clients.Starts, members *conn.Consumers) (
 	if start < q.Header.QueueOffset || start < q.requested && clients.Reported(q.Conn, group, topic).Started > 0 {
 		return q.goBackTo(start), true
 	}
-	q.svc.noteBegun(starts, group, q.reader(), q.isMember(members))
+	q.svc.noteBegun(starts, group, q.reader(), q.isMember(members), q.mayLackFile(members))
 	q.noteLacksOffset(pull, members)
 	return outcome, false
 }
@@ -201,12 +215,21 @@ func (q *Pull) isMember(members *conn.Consumers) bool {
 	return q.Forwarded == 0 && members != nil && members.Has(q.Conn)
 }
 
+// mayLackFile reports whether a push consumer has shown no offset in the queue. The members are nil if a former master has
+// relayed its pull.
+func (q *Pull) mayLackFile(members *conn.Consumers) bool {
+	id, _ := q.position()
+	return (members == nil || members.Pushes()) && clients.Reported(q.Conn, q.group.Name, q.topic.Name).Stored[id] <= 0
+}
+
 // noteBegun ends the checks of a consumer's start in a queue. It waits if the queue was added while the consumer was away.
-func (svc *Service) noteBegun(starts *clients.Starts, starter string, r stale.Reader, isMember bool) {
-	if starts.Begun(starter, r.Topic, r.QueueID); !svc.o.Self.ServesAsMaster() {
+func (svc *Service) noteBegun(starts *clients.Starts, starter string, r stale.Reader, isMember, mayLackFile bool) {
+	if starts.Begun(starter, r.Topic, r.QueueID, svc.o.Clock.Millis()); !svc.o.Self.ServesAsMaster() {
 		return
+	} else if !mayLackFile { // else endIdle does it
+		svc.o.Stale.ClearIdle(r)
 	}
-	if svc.o.Stale.ClearIdle(r); isMember { // else the topic's entry may still stand for the other queues
+	if isMember { // else the topic's entry may still stand for the other queues
 		svc.o.Stale.ClearIdle(r.BeforeTopic())
 	}
 }
@@ -233,7 +256,7 @@ func (q *Pull) beginStatic() (outcome pullOutcome, done bool) {
 	} else if q.relayed() {
 		pull.AtEnd = clients.SessionOf(q.Conn).AtEnd(queue.Topic, id, end)
 	}
-	reader, isMember := q.reader(), q.isMember(members)
+	reader, isMember, mayLackFile := q.reader(), q.isMember(members), q.mayLackFile(members)
 	if !q.MayWait && (svc.o.Stale.OwedSince(reader) != 0 || svc.o.MayOwe(reader.Group, reader.Topic)) {
 		return pullWouldWait, true
 	}
@@ -244,7 +267,7 @@ func (q *Pull) beginStatic() (outcome pullOutcome, done bool) {
 		since = min(since, pull.HeartbeatAt)
 	}
 	if since == never || end <= 0 {
-		svc.noteBegun(starts, group, reader, isMember)
+		svc.noteBegun(starts, group, reader, isMember, mayLackFile)
 		q.noteLacksOffset(pull, members)
 		return outcome, false
 	}
@@ -252,7 +275,7 @@ func (q *Pull) beginStatic() (outcome pullOutcome, done bool) {
 	return q.answerStart(since, func(at codec.QueueOffset) codec.QueueOffset {
 		if at >= pull.From {
 			at = end
-			svc.noteBegun(starts, group, reader, isMember)
+			svc.noteBegun(starts, group, reader, isMember, mayLackFile)
 		}
 		if pull.AtEnd { // else the offset may still be one of a deleted topic
 			svc.NoteAnswer(peer, queue.Topic, id, at)

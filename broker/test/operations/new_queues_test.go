@@ -302,6 +302,8 @@ func TestStoppedBroadcasterBeginsNewQueuesAtTheirFirstMessages(t *testing.T) {
 						return
 					}
 					require.Equal(f, []string{"recent"}, restarted{"inherited", kind, noOffset}.read(f, *b))
+					require.Equal(f, all, restarted{"c", kind, keptFile}.read(f, *b), "it may have been killed")
+					startPusher(f.T, *b, "c", body.FromLastOffset).settle()
 					require.Empty(f, restarted{"c", kind, noOffset}.read(f, *b), "it has begun the queue since")
 				})
 			})

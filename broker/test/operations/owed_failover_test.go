@@ -52,7 +52,7 @@ func TestStoppedBroadcasterIsOwedAQueueOnceAcrossFailovers(t *testing.T) {
 				require.Empty(m, startPusher(m.T, c.A, "new", body.FromLastOffset).beat().read(nil))
 				back := startPusher(m.T, c.A, "c", body.FromLastOffset).beat()
 				require.Equal(m, firstAndSecond, back.read(nil))
-				back.beat().Close()
+				back.settle()
 				Elapse(10 * time.Second)
 				m.failOver(0, func() {})
 				Elapse(3 * time.Minute)

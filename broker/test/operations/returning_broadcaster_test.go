@@ -38,6 +38,16 @@ func startPusher(t *testing.T, b *Instance, id string, from body.ConsumeFromWher
 
 func (c pusher) beat() pusher { c.Beat(c.id, c.data); return c }
 
+// settle reads queue 1 for so long that the broker takes the consumer to have stored an offset, and stops.
+func (c pusher) settle() {
+	for range 3 {
+		c.beat().pull(0)
+		c.pull(0)
+		Elapse(61 * time.Second)
+	}
+	c.Close()
+}
+
 // begin asks where the consumer begins queue 1. The default time is half an hour before its creation.
 func (c pusher) begin() codec.QueueOffset {
 	req := Request(codec.ReqGetMaxOffset, &codec.GetMaxOffsetRequestHeader{Topic: "T", QueueID: 1}, nil)
@@ -158,7 +168,7 @@ func TestPushBroadcasterThatRestartsBeforeItMayReadMissesNothing(t *testing.T) {
 				f.fillQueueOne(&f.a)
 				allow(f, true)
 				require.Equal(f, firstAndSecond, restarted{"c", body.ConsumePassively, noOffset}.read(f, f.a))
-				Elapse(3 * time.Minute)
+				startPusher(f.T, f.a, "c", body.FromLastOffset).settle()
 				require.Empty(f, restarted{"c", body.ConsumePassively, noOffset}.read(f, f.a), "it has begun since")
 			})
 		})
@@ -337,8 +347,12 @@ func TestSecondConsumerOfAProcessGetsAllQueuesOfAnOwedTopicBeforeItsHeartbeat(t 
 		c.Beat(c.id, Consumer(f, "g", 1, "T *"))
 		c.Pulled(c.pullQueue(0, 0))
 		require.Equal(f, firstAndSecond, c.read(func() { c.beat() }))
-		c.pull(0)
-		c.beat().Close()
+		for range 2 { // until it counts as having stored an offset
+			Elapse(61 * time.Second)
+			c.Beat(c.id, Consumer(f, "g", 1, "T *"))
+			c.beat().pull(0)
+		}
+		c.Close()
 		Elapse(3 * time.Minute)
 		require.Empty(f, restarted{"c", body.ConsumePassively, noOffset}.read(f, f.a), "it has begun since")
 	})

@@ -76,7 +76,7 @@ func TestHeirOfABroadcasterThatWasOlderThanItsTopicGetsNoHistory(t *testing.T) {
 		f.b.MustSend("T", 1, "", "first")
 		Elapse(3 * time.Minute)
 		require.Equal(f, []string{"first"}, c.read(f, f.b))
-		Elapse(3 * time.Minute)
+		startPusher(f.T, f.b, c.id, body.FromLastOffset).settle()
 		require.Empty(f, c.read(f, f.b))
 	})
 }
