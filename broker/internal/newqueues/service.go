@@ -87,6 +87,7 @@ type Service struct {
 	absence  *absence            // the last one, for newFor after it
 	answered map[string]bool     // the brokers that have had no question left at some time since then
 	listedIn int64               // the last value of began at which a round has listed the brokers; 0 on a slave
+	unplaced []string            // see unplacedBy
 	relist   bool                // a broker has just been taken for down, but may have registered after the last listing
 }
 
@@ -186,7 +187,7 @@ func (svc *Service) round(periodic bool) {
 		clear(svc.open)
 		clear(svc.peers)
 		clear(svc.answered)
-		svc.absence, svc.listedIn = nil, 0
+		svc.absence, svc.unplaced, svc.listedIn = nil, nil, 0
 		svc.unanswered.Store(new(unanswered))
 		svc.began.CompareAndSwap(began, svc.o.Clock.Millis()) // name servers may be configured later
 		svc.stopAwaitingEveryone()
@@ -217,6 +218,7 @@ func (svc *Service) round(periodic bool) {
 			if svc.listedIn = cmp.Or(began, svc.listedIn); since != 0 || len(svc.open) > 0 { // its broker may have gone
 				remembered, _ := svc.o.Registrar.Remembered(true) // recallBrokers asks again
 				svc.noteUnanswered(changed, since, remembered, false)
+				svc.unplaced = svc.unplacedBy(remembered, since)
 			}
 		})
 	}
@@ -225,6 +227,7 @@ func (svc *Service) round(periodic bool) {
 		due = slices.Collect(maps.Keys(svc.open))
 	}
 	failure = cmp.Or(svc.askAbout(due, periodic), failure)
+	svc.awaitUnplaced()
 	svc.noteAsked(since)
 	if checks {
 		svc.noteUnanswered(changed, 0, nil, false)

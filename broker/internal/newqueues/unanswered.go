@@ -126,6 +126,35 @@ func (svc *Service) recallBrokers(results chan<- map[string][]string) {
 	}
 }
 
+// unplacedBy returns the brokers that miss questions and may be known only to a name server that has not answered, because
+// the others have lost their disks. since is that of askedFrom.
+func (svc *Service) unplacedBy(remembered map[string][]string, since int64) []string {
+	answers := len(remembered[svc.o.Config.Broker().BrokerName])
+	if answers == 0 || answers >= len(svc.o.Registrar.Servers()) {
+		return nil
+	}
+	return slices.DeleteFunc(svc.o.Stale.AskedBrokers(), func(name string) bool {
+		p := svc.peers[name]
+		return remembered[name] != nil || p != nil && p.up || cmp.Or(since, svc.o.Stale.UnaskedSince(name)) == 0
+	})
+}
+
+// awaitUnplaced treats those as silent brokers of every new topic.
+func (svc *Service) awaitUnplaced() {
+	if len(svc.unplaced) == 0 {
+		return
+	}
+	var topics []string
+	for _, t := range svc.o.Topics.All() {
+		if svc.isNew(t.Name) {
+			topics = append(topics, t.Name)
+		}
+	}
+	for _, broker := range svc.unplaced {
+		svc.keepOpen(topics, broker)
+	}
+}
+
 // missedBy returns the brokers that are down and have missed questions. Only a name server that knows a broker can tell that
 // it is gone, so one that no answer names keeps its topics for newFor. Unless remembered is complete, it only adds brokers.
 func (svc *Service) missedBy(last map[string]missed, since int64, remembered map[string][]string,

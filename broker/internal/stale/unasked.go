@@ -35,6 +35,16 @@ func (t *Table) UnaskedSince(broker string) int64 {
 	return 0
 }
 
+// AskedBrokers returns the brokers that have ever had no question left. It walks the whole table.
+func (t *Table) AskedBrokers() (names []string) {
+	for name := range t.topics.All() {
+		if broker, ok := strings.CutPrefix(name, unaskedPrefix); ok && broker != "" {
+			names = append(names, broker)
+		}
+	}
+	return names
+}
+
 // NoteAsked records that some brokers have no question left. Unless since is 0, all others have one from that time in ms.
 func (t *Table) NoteAsked(brokers []string, since int64) {
 	t.mu.Lock()
