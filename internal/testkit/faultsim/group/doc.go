@@ -73,8 +73,10 @@
 // TestSpreadSeeds adds a name server and the master of another group, which both fail too. In each episode the group gets a
 // topic whose consumers are stopped, and known only to that other master. There the topic exists, was deleted, or never was.
 // The consumers start at the end, during the faults or after them, and must get every acknowledged message. Each seed
-// draws its own mix of several queues, queues that are added during the faults, plain and ordered POP groups, a second name
-// server, and connections that drop between the choice of an offset and the first pull.
+// draws its own mix of several queues, queues that are added during the faults, plain, ordered and keyed POP groups, a
+// second name server, one that loses its disk, and connections that drop between the choice of an offset and the first pull.
+// In some, two members of a group take a queue at once, or a queue is handed over or a consumer replaced after one of its
+// first pulls.
 //
 // # Virtual time
 //

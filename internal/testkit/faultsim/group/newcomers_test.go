@@ -30,6 +30,7 @@ type newcomers struct {
 	*session // sends, and grants rights
 	topic    string
 	queues   int32 // that may exist, if there are several
+	sharded  bool  // the messages have sharding keys
 	arrivals int
 	members  []*newcomer
 }
@@ -39,7 +40,7 @@ type newcomer struct {
 	*session
 	group, topic string
 	queueID      int32
-	taken        *sync.Map // the ids of the queues that its client has taken
+	taken        *sync.Map // by id, the queues that its client has taken, with their offsets in its file or -1
 	pops         *popper   // or nil
 	drops        bool      // it may lose its connections before its first pull
 	model        body.MessageModel
@@ -50,6 +51,11 @@ type newcomer struct {
 	greeted time.Time
 	at      codec.QueueOffset // where it pulls, or -1
 	owed    map[string]bool   // the acknowledged messages that it must still get; nil if none are promised
+
+	quits   func(*newcomer) bool // is asked before it processes an answer, unless it is nil
+	answers int                  // counts those questions
+	partner *session             // another member of its group, or nil
+	placed  time.Time            // when an answer first gave it an offset to store
 }
 
 // newNewcomers has its own random numbers, so a seed's other choices do not depend on it.
@@ -117,7 +123,11 @@ func (n *newcomers) send() {
 	if n.queues > 1 {
 		id = n.session.rnd.Int32N(n.queues)
 	}
-	if m := n.newMessage(plain, n.topic, id); succeeded(n.call(m.request(), fmt.Sprint("send ", m.body, " to queue ", id))) {
+	m := n.newMessage(plain, n.topic, id)
+	if n.sharded {
+		m.shard = fmt.Sprint(m.id % keyedKeys)
+	}
+	if succeeded(n.call(m.request(), fmt.Sprint("send ", m.body, " to queue ", id))) {
 		for _, c := range n.members {
 			if c.owed != nil && (c.queueID == id || c.pops != nil) {
 				c.owed[m.body] = true
@@ -188,6 +198,9 @@ func (c *newcomer) pop(id int32) bool {
 	answer := c.call(c.pops.pop(32, func(h *codec.PopMessageRequestHeader) {
 		h.QueueID, h.InitMode = id, codec.ConsumeInitModeMax
 	}), fmt.Sprint("pop queue ", id))
+	if c.quits != nil && c.quits(c) {
+		return false
+	}
 	for _, d := range c.rig.deliveries(answer) {
 		c.at = d.at.offset
 		delete(c.owed, d.body)
@@ -204,9 +217,9 @@ func (c *newcomer) heartbeat() *codec.Command {
 		c.report = func() *body.ConsumerRunningInfo {
 			info := *first
 			info.MQTable = maps.Clone(first.MQTable)
-			for id := range c.taken.Range {
+			for id, stored := range c.taken.Range {
 				queue := body.MessageQueue{Topic: c.topic, BrokerName: brokerName, QueueID: id.(int32)}
-				info.MQTable[queue] = &body.ProcessQueueInfo{CommitOffset: -1}
+				info.MQTable[queue] = &body.ProcessQueueInfo{CommitOffset: stored.(int64)}
 			}
 			return &info
 		}
@@ -231,7 +244,7 @@ func (c *newcomer) takeQueue() bool {
 	}
 	if succeeded(answer) {
 		c.at = offsetIn(answer)
-		c.taken.Store(c.queueID, true)
+		c.taken.Store(c.queueID, int64(-1))
 	}
 	return c.at >= 0
 }
@@ -247,6 +260,9 @@ func (c *newcomer) pull(alter ...func(*codec.Command)) (atEnd bool) {
 		f(req)
 	}
 	answer := c.call(req, fmt.Sprint("pull ", from))
+	if c.quits != nil && c.quits(c) {
+		return false
+	}
 	got := c.rig.deliveries(answer)
 	switch { // a late group is owed nothing unless it begins at a master that has had it as a member all the time
 	case c.conns == nil:
@@ -263,6 +279,9 @@ func (c *newcomer) pull(alter ...func(*codec.Command)) (atEnd bool) {
 	if answer != nil && (answer.Code == codec.RespPullRetryImmediately || answer.Code == codec.RespPullOffsetMoved) {
 		c.at = skipsTo(answer)
 	}
+	if c.placed.IsZero() && (c.at != from.offset || foundNothing(answer)) {
+		c.placed = time.Now()
+	}
 	return foundNothing(answer)
 }
 
@@ -278,6 +297,8 @@ func (n *newcomers) finish() {
 		elapse(max(time.Until(c.due), time.Until(n.relistedAt)))
 		if c.pops != nil { // the messages of a lost answer are invisible for a while
 			within(waitLimit, func() bool { return c.pop(-1) && len(c.owed) == 0 })
+		} else if c.quits != nil { // each new start takes a while
+			within(3*waitLimit, func() bool { return n.advance(c) })
 		}
 		if n.await(c.name+" has read its queue", func() bool { return n.advance(c) }); len(c.owed) > 0 {
 			n.fatalf("start skipped: %s has not got %v", c.name, slices.Sorted(maps.Keys(c.owed)))

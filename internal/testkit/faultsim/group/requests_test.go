@@ -258,6 +258,7 @@ type outgoing struct {
 	body    string
 	key     string
 	due     time.Time // no consumer may get it earlier
+	shard   string    // its sharding key, if any
 }
 
 // newMessage makes a message with a body of its own. A delayed one has the first level.
@@ -277,6 +278,9 @@ func (m *outgoing) properties() []byte {
 	props := map[string]string{codec.PropUniqKey: fmt.Sprintf("%032X", m.id), "WAIT": "true"}
 	if m.key != "" {
 		props[codec.PropKeys] = m.key
+	}
+	if m.shard != "" {
+		props[codec.PropShardingKey] = m.shard
 	}
 	switch m.kind {
 	case delayed:

@@ -18,6 +18,8 @@ const (
 	registersTwice = "namesrvAddr=" + sourceNameServer + ";127.0.0.42:9876\n"
 	// popsFromEnd does not let the broker start a young queue at 0, which would hide a skip.
 	popsFromEnd = "initPopOffsetByCheckMsgInMem=false\n"
+	// saveInterval is how often a broadcasting consumer writes its offset file.
+	saveInterval = 5 * time.Second
 )
 
 // spreadMix is the features that a seed turns on. One that is off draws no random numbers.
@@ -27,12 +29,18 @@ type spreadMix struct {
 	pops        bool  // a plain and an ordered POP group are stopped too
 	drops       bool  // consumers lose their connections before their first pulls
 	secondName  bool  // there is a second name server
+	popsByKey   bool  // a POP group with order.scope=key is stopped too
+	handsOver   bool  // a queue passes to a second member of the clustering group after one of its first pulls
+	contends    bool  // two members of the clustering group take each queue at once
+	replaces    bool  // consumers are replaced by new processes after one of their first pulls
+	wipes       bool  // the first of two name servers loses its disk
 }
 
 func drawSpreadMix(seed uint64) spreadMix {
 	rnd := rand.New(rand.NewPCG(seed, 1))
 	return spreadMix{moreQueues: rnd.Int32N(3), addedQueues: rnd.Int32N(3), pops: rnd.IntN(2) == 0, drops: rnd.IntN(2) == 0,
-		secondName: rnd.IntN(2) == 0}
+		secondName: rnd.IntN(2) == 0, popsByKey: rnd.IntN(2) == 0, handsOver: rnd.IntN(2) == 0, contends: rnd.IntN(2) == 0,
+		replaces: rnd.IntN(2) == 0, wipes: rnd.IntN(2) == 0}
 }
 
 // spread brings a topic to the group while its consumers are stopped, and known only to another replica group.
@@ -69,11 +77,39 @@ func TestTopicSpreadsDuringRareFaults(t *testing.T) {
 		"an answer comes while a consumer reconnects":              1014,
 		"the other group dies unasked while a name server is dark": 1414,
 	} {
-		t.Run(name, func(t *testing.T) { simulateSpread(t, seed, drawSpreadMix(seed)) })
+		mix := drawSpreadMix(seed)
+		mix.popsByKey, mix.handsOver, mix.contends, mix.replaces, mix.wipes = false, false, false, false, false
+		t.Run(name, func(t *testing.T) { simulateSpread(t, seed, mix) })
 	}
+	t.Run("a broadcaster is killed before it has written its offsets", func(t *testing.T) {
+		simulateSpread(t, 7012, drawSpreadMix(7012))
+	})
+}
+
+func TestOnlyASilentNameServerRemembersTheOtherGroup(t *testing.T) {
+	runSpread(t, 1, spreadMix{secondName: true}, func(s *spread) {
+		r := s.world.rig
+		s.begin("Spreading")
+		s.nameServers[0].wipe()
+		s.other.kill()
+		r.cutPower(s.nameServers[1])
+		s.nameServers[0].start()
+		elapse(time.Minute)
+		r.must(r.awaitService(), s.putTopic())
+		s.send()
+		s.newcomers.finish()
+	})
 }
 
 func simulateSpread(t *testing.T, seed uint64, mix spreadMix) {
+	runSpread(t, seed, mix, func(s *spread) {
+		for i := range episodes {
+			s.episode(fmt.Sprint("Spreading", i))
+		}
+	})
+}
+
+func runSpread(t *testing.T, seed uint64, mix spreadMix, test func(*spread)) {
 	t.Parallel()
 	names := registers
 	if mix.secondName {
@@ -93,17 +129,21 @@ func simulateSpread(t *testing.T, seed uint64, mix spreadMix) {
 		s.other, r.stranger = r.stranger.machine, nil // it fails too, so it keeps to its own address
 		defer s.other.end(false)
 		elapse(time.Minute) // until the group has registered
-		for i := range episodes {
-			s.episode(fmt.Sprint("Spreading", i))
-		}
+		test(s)
 	})
+}
+
+func (s *spread) begin(topic string) {
+	r := s.world.rig
+	s.newcomers, s.created = &newcomers{rig: r, topic: topic, session: r.newSession(r.clients, topic)}, false
+	s.acknowledged, s.arrivals, s.queues = s.world.acknowledged, len(r.sessions), 1+s.moreQueues
+	s.sharded = s.popsByKey
+	s.stopConsumers(r.awaitService())
 }
 
 func (s *spread) episode(topic string) {
 	r := s.world.rig
-	s.newcomers, s.created = &newcomers{rig: r, topic: topic, session: r.newSession(r.clients, topic)}, false
-	s.acknowledged, s.arrivals, s.queues = s.world.acknowledged, len(r.sessions), 1+s.moreQueues
-	s.stopConsumers(r.awaitService())
+	s.begin(topic)
 	s.workloads = []workload{{s.session, s.step}}
 	defer s.stopClients()
 	early := r.rnd.IntN(2) == 0
@@ -147,7 +187,13 @@ func (s *spread) stopConsumers(master *machine) {
 	if history != "never" {
 		r.must(s.other, putTopic(s.topic, int(s.queues)))
 		r.must(s.other, r.newMessage(plain, s.topic, s.queues-1).request())
-		s.newcomers.add(master, "clustering", r.credentials())
+		first := s.newcomers.add(master, "clustering", r.credentials())
+		if s.handsOver {
+			first.partner = r.newSession(r.clients, first.name+"-partner")
+		}
+		if s.contends {
+			s.newcomers.add(master, "clustering", r.credentials()).name += "-rival"
+		}
 		if s.pops {
 			for _, kind := range []string{"popping", "ordered"} {
 				c := s.newcomers.add(master, kind, r.credentials())
@@ -156,6 +202,13 @@ func (s *spread) stopConsumers(master *machine) {
 		}
 		for _, c := range s.members {
 			r.must(s.other, putGroup(c.group, 16))
+			r.must(s.other, commit(c.group, slot{s.topic, s.queues - 1, 1}))
+		}
+		if s.popsByKey {
+			c := s.newcomers.add(master, "keyed", r.credentials())
+			c.pops = &popper{group: c.group, topic: s.topic, invisible: invisibleTime, orderly: true}
+			r.must(master, putOrderScope(c.group, "key"))
+			r.must(s.other, putOrderScope(c.group, "key"))
 			r.must(s.other, commit(c.group, slot{s.topic, s.queues - 1, 1}))
 		}
 	}
@@ -176,7 +229,12 @@ func (s *spread) stopConsumers(master *machine) {
 	elapse(time.Minute)
 	for _, c := range s.members {
 		c.due = time.Now().Add(r.upTo(pick(r.rnd, 10*time.Second, time.Minute)))
-		c.drops = s.drops
+		if s.contends && c.group == s.members[0].group {
+			c.due = s.members[0].due
+		}
+		if c.drops = s.drops; s.replaces || c.partner != nil {
+			c.quits = s.quits
+		}
 		for id := int32(1); id < s.queues+s.addedQueues && c.pops == nil; id++ {
 			sibling := *c // on the same connection
 			sibling.queueID, sibling.owed = id, maps.Clone(c.owed)
@@ -200,8 +258,49 @@ func (s *spread) step() {
 		}
 	case s.session.rnd.IntN(2) == 0 || len(c.owed) == 0 && c.at < 0 && c.queueID == 0:
 		s.send()
-	case time.Now().After(c.due):
+	case !time.Now().After(c.due):
+	case s.contends && c.at < 0 && c.pops == nil && c.model == body.Clustering: // its rival may come before its pull
+		_ = succeeded(c.call(c.heartbeat(), "heartbeat")) && c.takeQueue()
+	default:
 		s.advance(c)
+	}
+}
+
+// quits reports whether a consumer has lost its queue before it could process an answer.
+func (s *spread) quits(c *newcomer) bool {
+	if c.answers++; c.answers > 3 || c.rnd.IntN(3) > 0 {
+		return false
+	}
+	if c.partner != nil && (!s.replaces || c.rnd.IntN(2) == 0) {
+		c.note("hands queue %d over", c.queueID)
+		c.session, c.partner, c.at = c.partner, c.session, -1
+	} else {
+		s.replace(c)
+	}
+	return true
+}
+
+// replace ends the process of a consumer, and starts another. A broadcasting one keeps its client id and its offset file,
+// which lacks the latest queues if the process was killed.
+func (s *spread) replace(c *newcomer) {
+	killed, due := c.rnd.IntN(2) == 0, time.Now().Add(pick(c.rnd, 0, 3*time.Second, 15*time.Second))
+	if c.note("is replaced; killed: %v", killed); killed && c.rnd.IntN(2) == 0 {
+		c.rig.net.abandon(c.process)
+	}
+	if c.disconnect(); c.model == body.Clustering {
+		c.name += "+"
+	}
+	c.report = nil
+	for _, m := range s.members {
+		if m.session != c.session {
+			continue
+		}
+		if m.due = due; m.model == body.Clustering || m.placed.IsZero() || killed && time.Since(m.placed) < saveInterval {
+			m.at, m.placed = -1, time.Time{}
+			m.taken.Delete(m.queueID)
+		} else {
+			m.taken.Store(m.queueID, int64(m.at))
+		}
 	}
 }
 
@@ -212,6 +311,15 @@ func (s *spread) strikeOutside() {
 	switch n := r.rnd.IntN(6); {
 	case !m.running():
 		m.revive()
+	case s.wipes && s.secondName && m == s.nameServers[0] && n < 4:
+		m.wipe()
+		if n%2 == 0 && s.other.running() { // so only the second one knows of it, and that is hard to reach
+			s.other.kill()
+			f := linkFault{to: s.nameServers[1], delay: pick(r.rnd, 1500*time.Millisecond, forever)}
+			r.note("delay all links to %v by %v", f.to, f.delay)
+			r.net.add(f)
+		}
+		m.start()
 	case n == 0:
 		m.kill()
 	case n == 1:
