@@ -16,6 +16,8 @@ type Member struct {
 	Start       Start
 	// Stored is Report.Resumes for the pull.
 	Stored bool
+	// Begins marks a clustering member that may be at an end that it has asked for, and has not been checked here.
+	Begins bool
 }
 
 // Start says from when on, in ms, a broadcaster is owed the messages of a queue that it has not begun. 0 means never.
@@ -144,12 +146,14 @@ func (s *Session) RelayedStarts() *Starts {
 // DescribeMember describes the sender of a pull that is forwarded.
 func (svc *Service) DescribeMember(h *codec.PullMessageHeader, from reactor.Conn) Member {
 	m := Member{Filter: svc.filterToForward(h, from)}
+	queue := groupQueue{string(h.ConsumerGroup), string(h.Topic), h.QueueID}
 	if members := svc.members.Lookup(h.ConsumerGroup); members != nil && !members.BroadcastsOn(from) {
+		m.Begins = h.SysFlag&codec.PullFlagCommitOffset == 0 && PushesFromEnd(members, from) &&
+			!Pulled(Peer{Conn: from}, queue.group, queue.topic, queue.id)
 		return m
 	} else if members != nil {
 		m.Broadcaster = members.IDOf(from)
 	}
-	queue := groupQueue{string(h.ConsumerGroup), string(h.Topic), h.QueueID}
 	lite := h.SysFlag&codec.PullFlagLitePull != 0
 	m.Stored = Reported(from, queue.group, queue.topic).Resumes(h.QueueID, h.QueueOffset, lite)
 	if lite {

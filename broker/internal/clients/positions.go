@@ -5,6 +5,7 @@ import (
 	"maps"
 	"math"
 
+	"skylark/broker/conn"
 	"skylark/codec"
 	"skylark/reactor"
 )
@@ -34,6 +35,7 @@ type position struct {
 	begunAt     int64             // ms; see Settled
 	noOffset    bool              // its clustering group has none
 	pulled      bool              // see NotePulled
+	puller      uint64            // its Peer.Forwarded
 	unchecked   codec.QueueOffset // see NoteUnchecked, or 0
 	hasNext     bool
 	next        codec.QueueOffset // from the last answer
@@ -125,20 +127,28 @@ func NoteNoOffset(c reactor.Conn, group, topic string, id int32) {
 	})
 }
 
-// NotePulled records that the start of a clustering group that has consumed nothing has been checked on a connection.
-func NotePulled(c reactor.Conn, group, topic string, id int32) {
-	changeStarts(c, func(st *Starts) {
+// NotePulled records that the start of a clustering member that has consumed nothing has been checked.
+func NotePulled(from Peer, group, topic string, id int32) {
+	changeStarts(from.Conn, func(st *Starts) {
 		st.mayGrow = true
-		putBounded(st, st.positions, groupQueue{group, topic, id}).pulled = true
+		p := putBounded(st, st.positions, groupQueue{group, topic, id})
+		p.pulled, p.puller = true, from.Forwarded
 	})
 }
 
-// Pulled reports whether NotePulled was called.
-func (st *Starts) Pulled(group, topic string, id int32) bool {
-	st.mu.Lock()
-	defer st.mu.Unlock()
-	p := st.positions[groupQueue{group, topic, id}]
-	return p != nil && p.pulled
+// Pulled reports whether NotePulled was last called for this client.
+func Pulled(from Peer, group, topic string, id int32) (pulled bool) {
+	changeStarts(from.Conn, func(st *Starts) {
+		p := st.positions[groupQueue{group, topic, id}]
+		pulled = p != nil && p.pulled && p.puller == from.Forwarded
+	})
+	return pulled
+}
+
+// PushesFromEnd reports whether a member is a clustering push consumer that starts at the end.
+func PushesFromEnd(members *conn.Consumers, c reactor.Conn) bool {
+	_, from := members.Type()
+	return !members.Broadcasting() && StartsAtEnd(from) && members.Pushes() && !members.BroadcastsOn(c)
 }
 
 // BeginsGroup reports, once, that a consumer has chosen a pull's offset because its clustering group has none. atEnd tells

@@ -59,6 +59,9 @@ func (node *Node) Forwarded(cmd *codec.Command, from reactor.Conn, to string) *c
 		if m.Stored {
 			amended.Set(local.ExtForwardedStored, "true")
 		}
+		if m.Begins {
+			amended.Set(local.ExtForwardedBegins, "true")
+		}
 		if m.Broadcaster != "" {
 			amended.Set("proxyFrowardClientId", m.Broadcaster) // RocketMQ spells it so
 		}

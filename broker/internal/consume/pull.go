@@ -39,10 +39,11 @@ type Origin struct {
 	MayBeSDK bool
 	// Version is that of the client.
 	Version int
-	// Forwarded, Start and Stored come from a former master. See clients.Peer and clients.Member.
+	// Forwarded, Start, Stored and Begins come from a former master. See clients.Peer and clients.Member.
 	Forwarded uint64
 	Start     clients.Start
 	Stored    bool
+	Begins    bool
 	// NewWriter provides the Responder for a pull that was parked.
 	NewWriter func() Writer
 

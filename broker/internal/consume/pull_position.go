@@ -104,7 +104,8 @@ func (q *Pull) resumeStart() (outcome pullOutcome, done bool) {
 		return outcome, false // clients also leave out their offsets at a broker that they take for a slave
 	}
 	id, _ := q.position()
-	if starts := q.starts(); starts != nil && starts.Pulled(group, topic, id) {
+	peer := clients.Peer{Conn: q.Conn, Forwarded: q.Forwarded}
+	if clients.Pulled(peer, group, topic, id) {
 		return outcome, false
 	}
 	if h.QueueOffset <= o.Store.NextOffset(topic, h.QueueID) { // the end may be an old master's
@@ -114,7 +115,7 @@ func (q *Pull) resumeStart() (outcome pullOutcome, done bool) {
 			return q.goBackTo(start.at), true
 		}
 	}
-	clients.NotePulled(q.Conn, group, topic, id)
+	clients.NotePulled(peer, group, topic, id)
 	return outcome, false
 }
 
@@ -131,11 +132,7 @@ func (q *Pull) bringsNoOffset() bool {
 		return false
 	}
 	members := q.svc.o.Consumers.Get(q.group.Name)
-	if members == nil || members.Broadcasting() || !q.runsAtMaster() {
-		return false
-	}
-	_, from := members.Type()
-	return clients.StartsAtEnd(from) && members.Pushes() && !members.BroadcastsOn(q.Conn)
+	return q.runsAtMaster() && (q.Begins || members != nil && clients.PushesFromEnd(members, q.Conn))
 }
 
 // runsAtMaster reports whether the pull is that of a running consumer, and this broker the master.

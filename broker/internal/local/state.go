@@ -139,5 +139,8 @@ const ExtForwardedSince, ExtForwardedSinceIfNew = "forwardedSince", "forwardedSi
 // ExtForwardedStored is the field in which it says that a broadcasting consumer has an offset of its own.
 const ExtForwardedStored = "forwardedStored"
 
+// ExtForwardedBegins is the field for clients.Member.Begins.
+const ExtForwardedBegins = "forwardedBegins"
+
 // ExtForwardedSubscribes is the field for clients.Start.Subscribes.
 const ExtForwardedSubscribes = "forwardedSubscribes"

@@ -50,6 +50,7 @@ func (p pullProcessor) serve(r *rpc.Request, args any) bool {
 		q.Start.SinceIfNew, _ = strconv.ParseInt(r.Cmd.Get(local.ExtForwardedSinceIfNew), 10, 64)
 		q.Start.Subscribes = r.Cmd.Get(local.ExtForwardedSubscribes) == "true"
 		q.Stored = r.Cmd.Get(local.ExtForwardedStored) == "true"
+		q.Begins = r.Cmd.Get(local.ExtForwardedBegins) == "true"
 	}
 	return p.consume.Pull(q)
 }

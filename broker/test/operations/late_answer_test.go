@@ -197,3 +197,24 @@ func TestPullThatBringsAnOffsetAndWaitsForItsSubscriptionIsNotLedBack(t *testing
 		require.EqualValues(f, 2, h.NextBeginOffset)
 	})
 }
+
+// The former master answers the heartbeats, so the new one knows no member.
+func TestFirstPullThroughAFormerMasterSkipsNothing(t *testing.T) {
+	oneQuorum(t, func(m *staticModel) {
+		f := &fleet{T: m.T, b: m.c.A}
+		f.b.CreateTopic("T", 1, 6)
+		f.b.CreateGroup("G", nil)
+		f.b.SendN("T", 0, 3)
+		member := hearNoOffset(f, "G")
+		member.AskEnd()
+		require.NoError(f, f.b.Offsets.StartAtBeginning("G", "T", []int32{0})) // as another broker's answer does
+		root := &Guided{Client: client.New(client.Options{Dialer: m.guided.Dialer, Credentials: Credentials("root")})}
+		defer func() { require.NoError(f, root.Client.Close()) }()
+		_, err := root.HandOver(3)
+		require.NoError(f, err)
+		m.guided.InSync(m.replicas[0][2], 3)
+		require.True(f, f.b.Self.IsSlave())
+		require.EqualValues(f, 0, nextAfter(member, "G", 3))
+		require.EqualValues(f, 3, nextAfter(member, "G", 0, 3))
+	})
+}

@@ -81,9 +81,12 @@ func TestTopicSpreadsDuringRareFaults(t *testing.T) {
 		mix.popsByKey, mix.handsOver, mix.contends, mix.replaces, mix.wipes = false, false, false, false, false
 		t.Run(name, func(t *testing.T) { simulateSpread(t, seed, mix) })
 	}
-	t.Run("a broadcaster is killed before it has written its offsets", func(t *testing.T) {
-		simulateSpread(t, 7012, drawSpreadMix(7012))
-	})
+	for name, seed := range map[string]uint64{
+		"a broadcaster is killed before it has written its offsets": 7012,
+		"a former master forwards a group's first pull":             7177,
+	} {
+		t.Run(name, func(t *testing.T) { simulateSpread(t, seed, drawSpreadMix(seed)) })
+	}
 }
 
 func TestOnlyASilentNameServerRemembersTheOtherGroup(t *testing.T) {
