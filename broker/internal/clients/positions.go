@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"math"
+	"slices"
 
 	"skylark/broker/conn"
 	"skylark/codec"
@@ -34,8 +35,7 @@ type position struct {
 	firstPullAt int64             // ms
 	begunAt     int64             // ms; see Settled
 	noOffset    bool              // its clustering group has none
-	pulled      bool              // see NotePulled
-	puller      uint64            // its Peer.Forwarded
+	pullers     []uint64          // the Peer.Forwarded of the last calls of NotePulled
 	unchecked   codec.QueueOffset // see NoteUnchecked, or 0
 	hasNext     bool
 	next        codec.QueueOffset // from the last answer
@@ -127,20 +127,23 @@ func NoteNoOffset(c reactor.Conn, group, topic string, id int32) {
 	})
 }
 
+// maxPullers bounds the members that a former master forwards to one queue. Several pull it until their rebalances agree.
+const maxPullers = 16
+
 // NotePulled records that the start of a clustering member that has consumed nothing has been checked.
 func NotePulled(from Peer, group, topic string, id int32) {
 	changeStarts(from.Conn, func(st *Starts) {
 		st.mayGrow = true
 		p := putBounded(st, st.positions, groupQueue{group, topic, id})
-		p.pulled, p.puller = true, from.Forwarded
+		p.pullers = append(p.pullers[max(len(p.pullers)-maxPullers+1, 0):], from.Forwarded)
 	})
 }
 
-// Pulled reports whether NotePulled was last called for this client.
+// Pulled reports whether NotePulled was called for this client.
 func Pulled(from Peer, group, topic string, id int32) (pulled bool) {
 	changeStarts(from.Conn, func(st *Starts) {
 		p := st.positions[groupQueue{group, topic, id}]
-		pulled = p != nil && p.pulled && p.puller == from.Forwarded
+		pulled = p != nil && slices.Contains(p.pullers, from.Forwarded)
 	})
 	return pulled
 }

@@ -205,7 +205,7 @@ func TestFirstPullThroughAFormerMasterSkipsNothing(t *testing.T) {
 		f.b.CreateTopic("T", 1, 6)
 		f.b.CreateGroup("G", nil)
 		f.b.SendN("T", 0, 3)
-		member := hearNoOffset(f, "G")
+		member, rival := hearNoOffset(f, "G"), hearNoOffset(f, "G")
 		member.AskEnd()
 		require.NoError(f, f.b.Offsets.StartAtBeginning("G", "T", []int32{0})) // as another broker's answer does
 		root := &Guided{Client: client.New(client.Options{Dialer: m.guided.Dialer, Credentials: Credentials("root")})}
@@ -216,5 +216,8 @@ func TestFirstPullThroughAFormerMasterSkipsNothing(t *testing.T) {
 		require.True(f, f.b.Self.IsSlave())
 		require.EqualValues(f, 0, nextAfter(member, "G", 3))
 		require.EqualValues(f, 3, nextAfter(member, "G", 0, 3))
+		require.EqualValues(f, 0, nextAfter(rival, "G", 3))
+		require.EqualValues(f, 3, nextAfter(rival, "G", 0))
+		require.EqualValues(f, 3, nextAfter(member, "G", 3), "another member's first pull leads it back no more")
 	})
 }
