@@ -104,7 +104,10 @@ func (svc *Service) Load() error {
 		return err
 	}
 	// A slave's log may be cut before its timer starts, perhaps in a later run. With this checkpoint, it starts by a rebuild.
-	return s.Timer.Follow(s.Timer.Checkpoint())
+	if err := s.Timer.Follow(s.Timer.Checkpoint()); err != nil { // a full disk must not keep the slave down
+		svc.o.Log.Error("timer checkpoint not written", "error", err)
+	}
+	return nil
 }
 
 // Engines returns the current engines.

@@ -5,6 +5,7 @@ import (
 	"net"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -347,4 +348,22 @@ func TestMasterServesWhatItTookBeforeItWasOnline(t *testing.T) {
 		g.master.Eventually(func() bool { return slices.Contains(g.served(g.master), "new") })
 		require.Equal(g, []string{"replacement", "new"}, g.served(g.master))
 	})
+}
+
+func TestFormerMasterStartsAsSlaveThoughItsTimerCheckpointIsNotWritten(t *testing.T) {
+	disk := vfs.NewMem()
+	b := Start(t, Setup{Conf: "timerPrecisionMs=100\ntimerFlushIntervalMs=10\n", FS: disk})
+	b.CreateTopic("T", 1, codec.PermRead|codec.PermWrite)
+	heldKinds["timer"].send(b, "due")
+	b.Eventually(func() bool { return heldKinds["timer"].passed(b) })
+	b.HangUpAndStop()
+	disk.FailSyncs(func(name string) error {
+		if strings.HasSuffix(name, "timercheck") {
+			return syscall.ENOSPC
+		}
+		return nil
+	})
+	b = Start(t, Setup{Conf: "timerPrecisionMs=100\nbrokerRole=SLAVE\nbrokerId=1\n", FS: disk})
+	disk.FailSyncs(nil)
+	require.Equal(t, []string{"due"}, delivered(b))
 }
