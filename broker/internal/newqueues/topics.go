@@ -64,6 +64,8 @@ func (svc *Service) ask(name string, silent map[string]error) (failure error) {
 	awaited := svc.open[name]
 	if svc.o.Writable(name) != nil {
 		return nil
+	} else if awaited != nil && !slices.ContainsFunc(awaited, svc.isPlaced) {
+		return nil // no route names them, and awaitUnplaced opens the question again
 	} else if awaited != nil && !slices.ContainsFunc(awaited, func(broker string) bool { return silent[broker] == nil }) {
 		return fmt.Errorf("%s: %w", awaited[0], silent[awaited[0]])
 	}

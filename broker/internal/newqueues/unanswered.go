@@ -139,7 +139,9 @@ func (svc *Service) unplacedBy(remembered map[string][]string, since int64) []st
 	})
 }
 
-// awaitUnplaced treats those as silent brokers of every new topic.
+func (svc *Service) isPlaced(broker string) bool { return !slices.Contains(svc.unplaced, broker) }
+
+// awaitUnplaced treats the unplaced brokers as silent brokers of every new topic.
 func (svc *Service) awaitUnplaced() {
 	if len(svc.unplaced) == 0 {
 		return

@@ -135,6 +135,43 @@ func (c lookupCounter) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
+// forgetA restarts broker-b with a name server that has never known broker-a, and a second one that it reaches by dial.
+func (f *fleet) forgetA(dial func() (net.Conn, error)) (lookups *atomic.Int32) {
+	const fresh, second = "127.0.0.1:1003", "127.0.0.1:1004"
+	f.b = f.b.Restart()
+	Elapse(2 * time.Minute)
+	f.a.HangUpAndStop()
+	startNameServer(f.T, f.setup.Network, f.setup.Namesrv, fresh)
+	lookups = new(atomic.Int32)
+	f.b.Setup.Conf = strings.Replace(f.b.Setup.Conf, fleetNamesrv, fresh+";"+second, 1)
+	f.b.Setup.Namesrv = client.DialerFunc(func(ctx context.Context, _, addr string) (net.Conn, error) {
+		if addr == second {
+			return dial()
+		}
+		conn, err := f.setup.Network.Dial(ctx, addr)
+		return lookupCounter{conn, lookups}, err
+	})
+	f.b = f.b.Restart()
+	Elapse(time.Minute)
+	return lookups
+}
+
+func TestBrokerThatOnlyASilentNameServerMayKnowCostsNoLookupForEachTopic(t *testing.T) {
+	twoBrokers(t, "", func(f *fleet) {
+		lookups := f.forgetA(func() (net.Conn, error) { return nil, net.ErrClosed })
+		for i := range 100 {
+			f.b.CreateTopic(fmt.Sprint("T", i), 1, 6)
+		}
+		f.b.CreateTopic("T", 1, 6)
+		f.b.SendN("T", 0, 3)
+		Elapse(time.Minute)
+		lookups.Store(0)
+		Elapse(time.Minute)
+		require.Less(f, lookups.Load(), int32(100))
+		require.Equal(f, []string{"m0", "m1", "m2"}, beginPulling(f, "new", 0, true))
+	})
+}
+
 func TestBrokerThatIsDownCostsNoLookupForEachTopic(t *testing.T) {
 	withOldTopic(t, func(f *fleet) {
 		for i := range 100 {
