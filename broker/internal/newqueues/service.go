@@ -216,9 +216,9 @@ func (svc *Service) round(periodic bool) {
 	if checks {
 		failure = svc.checkBrokers(svc.absence != nil && (periodic || absentSince != 0), func() {
 			if svc.listedIn = cmp.Or(began, svc.listedIn); since != 0 || len(svc.open) > 0 { // its broker may have gone
-				remembered, _ := svc.o.Registrar.Remembered(true) // recallBrokers asks again
+				remembered, blank, _ := svc.o.Registrar.Remembered(true) // recallBrokers asks again
 				svc.noteUnanswered(changed, since, remembered, false)
-				svc.unplaced = svc.unplacedBy(remembered, since)
+				svc.unplaced = svc.unplacedBy(remembered, blank, since)
 			}
 		})
 	}

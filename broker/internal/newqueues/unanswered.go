@@ -117,7 +117,7 @@ func (svc *Service) recallBrokers(results chan<- map[string][]string) {
 			return
 		case <-svc.recall:
 		}
-		if remembered, err := svc.o.Registrar.Remembered(false); err == nil {
+		if remembered, _, err := svc.o.Registrar.Remembered(false); err == nil {
 			select {
 			case <-stop:
 			case results <- remembered:
@@ -128,9 +128,9 @@ func (svc *Service) recallBrokers(results chan<- map[string][]string) {
 
 // unplacedBy returns the brokers that miss questions and may be known only to a name server that has not answered, because
 // the others have lost their disks. since is that of askedFrom.
-func (svc *Service) unplacedBy(remembered map[string][]string, since int64) []string {
+func (svc *Service) unplacedBy(remembered map[string][]string, blank int, since int64) []string {
 	answers := len(remembered[svc.o.Config.Broker().BrokerName])
-	if answers == 0 || answers >= len(svc.o.Registrar.Servers()) {
+	if answers == 0 || answers+blank >= len(svc.o.Registrar.Servers()) {
 		return nil
 	}
 	return slices.DeleteFunc(svc.o.Stale.AskedBrokers(), func(name string) bool {

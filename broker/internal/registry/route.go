@@ -7,6 +7,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"skylark/codec"
@@ -81,16 +82,22 @@ func (r *Registrar) TopicsOf(cluster string) ([]string, error) {
 }
 
 // Remembered returns the broker names that the name servers know, even those that are down, each with the servers that know
-// it. Java's list none. It asks all, because one may have lost its disk. In a hurry, it leaves out the slow ones.
-func (r *Registrar) Remembered(hurry bool) (map[string][]string, error) {
+// it. Java's list none, and blank counts those. It asks all, because one may have lost its disk. In a hurry, it leaves out
+// the slow ones.
+func (r *Registrar) Remembered(hurry bool) (names map[string][]string, blank int, err error) {
+	var blanks atomic.Int32
 	var waits []time.Duration
 	if hurry {
 		waits = append(waits, hurriedWait)
 	}
-	return r.recall(r.servers.Addrs(), "", func(resp *codec.Command, err error) ([]string, error) {
+	names, err = r.recall(r.servers.Addrs(), "", func(resp *codec.Command, err error) ([]string, error) {
 		shares, err := liveness.DecodeShares(resp, err)
+		if err == nil && shares == nil {
+			blanks.Add(1)
+		}
 		return slices.Collect(maps.Keys(shares)), err
 	}, waits...)
+	return names, int(blanks.Load()), err
 }
 
 // PlacedOn returns the topics of one of those, unless it is retired, in order. It asks only some name servers.

@@ -172,6 +172,17 @@ func TestBrokerThatOnlyASilentNameServerMayKnowCostsNoLookupForEachTopic(t *test
 	})
 }
 
+func TestRocketMQNameServerDoesNotCountAsSilent(t *testing.T) {
+	twoBrokers(t, "", func(f *fleet) {
+		java := NewNamesrv(f.T)
+		f.forgetA(func() (net.Conn, error) { return java.DialContext(f.Context(), "", "") })
+		f.b.CreateTopic("T", 1, 6)
+		f.b.SendN("T", 0, 3)
+		Elapse(5 * time.Minute)
+		require.Empty(f, beginPulling(f, "new", 0, true))
+	})
+}
+
 func TestBrokerThatIsDownCostsNoLookupForEachTopic(t *testing.T) {
 	withOldTopic(t, func(f *fleet) {
 		for i := range 100 {
