@@ -296,6 +296,7 @@ func (b *Broker) buildCluster(h inside.Hooks, crashed bool) (err error) {
 			Elected: func() { b.passedOver.ExpectFilters(); b.newQueues.Elected() },
 			Mirrors: b.mirrors, Durable: b.durable, QueuedSends: func() int { return b.remoting.QueuedSends() },
 			WakePolls:                b.wakePolls,
+			OweAsToAll:               b.newQueues.OweAsToAll,
 			AdoptBroadcasters:        b.clients.AdoptBroadcasters,
 			NeedsLog:                 func(before store.PhyOffset) bool { return b.retention.Needs(before) },
 			InheritDeletions:         func() func() error { return b.manage.InheritDeletions() },

@@ -42,6 +42,7 @@ import (
 	"skylark/ha"
 	"skylark/internal/clock"
 	"skylark/internal/shared/access"
+	"skylark/internal/shared/insight"
 	"skylark/internal/slowlock"
 	"skylark/internal/vfs"
 	"skylark/reactor"
@@ -100,6 +101,8 @@ type Tables struct {
 type Services struct {
 	// DescribeMember completes a pull that is forwarded.
 	DescribeMember func(h *codec.PullMessageHeader, from reactor.Conn) clients.Member
+	// OweAsToAll is that of newqueues.Service.
+	OweAsToAll func(insight.Reader)
 
 	Mirrors interface {
 		Start()

@@ -111,7 +111,7 @@ func (node *Node) ServeFollowState(c reactor.Conn, h *FollowStateHeader) (*Follo
 	// A slave with a longer log has something to cut first, or this master has lost its disk and must stay empty.
 	if h.LogEnd <= node.o.Store.MaxPhyOffset() {
 		hasTopic := func(name string) bool { return node.o.Tables.Topics.Get(name) != nil }
-		if err := node.o.Tables.Roster.Adopt(h.Readers, hasTopic); err != nil {
+		if err := node.o.Tables.Roster.Adopt(h.Readers, hasTopic, node.o.Services.OweAsToAll); err != nil {
 			return nil, refusal.New(codec.RespInvalidParameter, err.Error())
 		}
 		if err := node.o.State.Serve(state.Status{Complete: h.Complete, ReadFrom: h.ReadFrom}); err != nil {

@@ -8,6 +8,7 @@ import (
 
 	"skylark/broker/internal/stale"
 	"skylark/internal/clock"
+	"skylark/internal/shared/insight"
 )
 
 // A broker that is down and has missed a question may know any group that has no offset here. So until it answers, or the
@@ -65,6 +66,15 @@ func (svc *Service) uninformedSince() int64 {
 
 // OwedToAll is owedToAll for broadcasting consumers. It may wait for the disk if MayOwe is true.
 func (svc *Service) OwedToAll(name string) int64 { return svc.owedToAll(name, false) }
+
+// OweAsToAll records OwedToAll for a broadcasting consumer that only a slave has met, before it enters the roster. Another
+// broker's answer brings nothing to one that is listed here. It may wait for the disk.
+func (svc *Service) OweAsToAll(r insight.Reader) {
+	if since := svc.OwedToAll(r.Topic); since != 0 {
+		svc.OweTopic(r, since)
+		svc.o.Stale.Save()
+	}
+}
 
 // owedToAll returns from when on, in ms, every consumer without an offset is owed a topic's messages, or 0. A restart in a
 // healthy cluster must not lead broadcasting consumers back, so a new master's questions count for them only when overdue.

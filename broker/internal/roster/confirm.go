@@ -9,6 +9,7 @@ import (
 	"skylark/codec"
 	"skylark/internal/chans"
 	"skylark/internal/clock"
+	"skylark/internal/shared/insight"
 )
 
 const (
@@ -99,14 +100,17 @@ func (t *Table) Offer() string {
 	return strings.Join(keys[:min(len(keys), maxOffered)], "\n")
 }
 
-// Adopt adds the entries of an Offer.
-func (t *Table) Adopt(offer string, hasTopic func(string) bool) error {
+// Adopt adds the entries of an Offer. It tells adding of each new broadcasting client first.
+func (t *Table) Adopt(offer string, hasTopic func(string) bool, adding func(insight.Reader)) error {
 	for key := range strings.Lines(offer) {
 		r, err := parseKey(key)
 		if err != nil {
 			return err
 		}
 		if r == gap || r == inherited || hasTopic(r.Topic) && len(r.Group) <= codec.MaxRetryTopicLength {
+			if r.Group != "" && r.Client != "" && t.get(r) == nil {
+				adding(r)
+			}
 			t.Note(r, nil, false)
 		}
 	}

@@ -99,7 +99,7 @@ func FuzzClientIDsSurviveARestart(f *testing.F) {
 		require.Len(t, table.List("T"), 1)
 		require.Equal(t, table.List("T"), open(disk).List("T"))
 		master := open(vfs.NewMem())
-		require.NoError(t, master.Adopt(open(disk).Offer(), anyTopic))
+		require.NoError(t, master.Adopt(open(disk).Offer(), anyTopic, func(insight.Reader) {}))
 		require.Equal(t, table.List("T"), master.List("T"))
 	})
 }
@@ -114,11 +114,11 @@ func TestFormerMasterOffersTheEntriesThatWereNotConfirmed(t *testing.T) {
 	}
 	former.Confirm(false, func() error { return io.EOF })
 	require.NoError(t, former.Apply(former.Snapshot().Diff(next.Snapshot())))
-	require.NoError(t, next.Adopt(former.Offer(), anyTopic))
+	require.NoError(t, next.Adopt(former.Offer(), anyTopic, func(insight.Reader) {}))
 	require.ElementsMatch(t, unconfirmed, next.List(""))
 	require.NoError(t, former.Apply(next.Changes()))
 	require.Empty(t, former.Offer())
-	require.ErrorContains(t, next.Adopt("x", anyTopic), `the key "x"`)
+	require.ErrorContains(t, next.Adopt("x", anyTopic, func(insight.Reader) {}), `the key "x"`)
 }
 
 func TestConnectionWithTooManyUnnamedPullsLeavesThemUnnamed(t *testing.T) {
@@ -155,7 +155,7 @@ func TestUnnamedReaderOfASlaveOutlastsANamingButNoDeletion(t *testing.T) {
 	require.NoError(t, slave.Apply(master.Changes()))
 	require.Equal(t, keyOf(unnamed), slave.Offer())
 
-	require.NoError(t, master.Adopt(slave.Offer(), anyTopic))
+	require.NoError(t, master.Adopt(slave.Offer(), anyTopic, func(insight.Reader) {}))
 	require.NoError(t, slave.Apply(master.Changes()))
 	master.Forget(func(insight.Reader) bool { return true })
 	require.NoError(t, slave.Apply(master.Changes()))

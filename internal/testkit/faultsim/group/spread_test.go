@@ -84,6 +84,7 @@ func TestTopicSpreadsDuringRareFaults(t *testing.T) {
 	for name, seed := range map[string]uint64{
 		"a broadcaster is killed before it has written its offsets": 7012,
 		"a former master forwards a group's first pull":             7177,
+		"a slave meets a broadcaster before the master does":        8098,
 	} {
 		t.Run(name, func(t *testing.T) { simulateSpread(t, seed, drawSpreadMix(seed)) })
 	}
@@ -303,6 +304,7 @@ func (s *spread) replace(c *newcomer) {
 			m.taken.Delete(m.queueID)
 		} else {
 			m.taken.Store(m.queueID, int64(m.at))
+			m.placed = m.placed.Add(-saveInterval) // its file has the queue, whenever the next process is killed
 		}
 	}
 }
