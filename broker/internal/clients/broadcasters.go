@@ -144,8 +144,10 @@ func (svc *Service) keepStarts(reg *conn.Registration, added, inherited []string
 		}
 		svc.o.OweTopic(reader, since)
 		begun := begunQueues(reg.Client.Conn, r.Group, r.Topic)
-		for _, id := range begun { // no first pull will end these entries
-			svc.o.Stale.ClearIdle(stale.Reader{Group: r.Group, ClientID: r.ClientID, Topic: r.Topic, QueueID: id})
+		for id, settling := range begun {
+			if pulls || !settling { // no pull will end this entry
+				svc.o.Stale.ClearIdle(stale.Reader{Group: r.Group, ClientID: r.ClientID, Topic: r.Topic, QueueID: id})
+			}
 		}
 		if changed = true; pulls || len(begun) > 0 { // a push consumer's entry explains its lack of offsets until it has begun
 			svc.o.Stale.ClearIdle(r)

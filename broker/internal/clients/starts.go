@@ -154,16 +154,18 @@ func (st *Starts) Settled(group, topic string, id int32, now int64, last bool) b
 	return settled
 }
 
-// begunQueues lists the queues of a topic for which Begun was called.
-func begunQueues(c reactor.Conn, group, topic string) (ids []int32) {
+// begunQueues returns the queues of a topic for which Begun was called, each with whether Settled has yet to report that.
+func begunQueues(c reactor.Conn, group, topic string) map[int32]bool {
+	settling := map[int32]bool{}
 	changeStarts(c, func(st *Starts) {
 		for queue := range st.begun {
 			if queue.group == group && queue.topic == topic {
-				ids = append(ids, queue.id)
+				p := st.positions[queue]
+				settling[queue.id] = p != nil && p.begunAt != 0
 			}
 		}
 	})
-	return ids
+	return settling
 }
 
 // pulledTopics returns the topics in which a broadcasting consumer has been served on a connection.

@@ -406,3 +406,19 @@ func TestDrainOnAnotherBrokerWaitsForNoBroadcasterOfADeletedTopic(t *testing.T) 
 		f.must("topic update", "topic=T queues=1")
 	})
 }
+
+func TestBroadcasterThatPullsBeforeItsHeartbeatAndIsKilledKeepsItsStart(t *testing.T) {
+	twoBrokers(t, "", func(f *fleet) {
+		f.a.RemoveTopic("T")
+		beatAndStop(f, f.a, body.ConsumePassively)
+		f.a.CreateTopic("T", 2, 6)
+		f.fillQueueOne(&f.a)
+		startPusher(f.T, f.a, "other", body.FromLastOffset).beat()
+		c := startPusher(f.T, f.a, "c", body.FromLastOffset)
+		c.Beat(c.id, Consumer(f, "g", 1, "T *"))
+		require.Equal(f, firstAndSecond, Bodies(f, c.pullQueue(1, 0)))
+		c.beat().Close()
+		Elapse(3 * time.Minute)
+		require.Equal(f, firstAndSecond, restarted{"c", body.ConsumePassively, noOffset}.read(f, f.a))
+	})
+}
