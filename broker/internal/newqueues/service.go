@@ -227,7 +227,7 @@ func (svc *Service) round(periodic bool) {
 		due = slices.Collect(maps.Keys(svc.open))
 	}
 	failure = cmp.Or(svc.askAbout(due, periodic), failure)
-	svc.awaitUnplaced()
+	failure = cmp.Or(failure, svc.awaitUnplaced())
 	svc.noteAsked(since)
 	if checks {
 		svc.noteUnanswered(changed, 0, nil, false)

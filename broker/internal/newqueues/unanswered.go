@@ -2,8 +2,10 @@ package newqueues
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"skylark/broker/internal/stale"
@@ -151,10 +153,10 @@ func (svc *Service) unplacedBy(remembered map[string][]string, blank int, since 
 
 func (svc *Service) isPlaced(broker string) bool { return !slices.Contains(svc.unplaced, broker) }
 
-// awaitUnplaced treats the unplaced brokers as silent brokers of every new topic.
-func (svc *Service) awaitUnplaced() {
+// awaitUnplaced treats the unplaced brokers as silent brokers of every new topic, and names them if there is one.
+func (svc *Service) awaitUnplaced() error {
 	if len(svc.unplaced) == 0 {
-		return
+		return nil
 	}
 	var topics []string
 	for _, t := range svc.o.Topics.All() {
@@ -165,6 +167,10 @@ func (svc *Service) awaitUnplaced() {
 	for _, broker := range svc.unplaced {
 		svc.keepOpen(topics, broker)
 	}
+	if len(topics) == 0 {
+		return nil
+	}
+	return fmt.Errorf("%s: only a name server that does not answer may know it", strings.Join(svc.unplaced, ", "))
 }
 
 // missedBy returns the brokers that are down and have missed questions. Only a name server that knows a broker can tell that

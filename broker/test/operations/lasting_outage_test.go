@@ -168,6 +168,7 @@ func TestBrokerThatOnlyASilentNameServerMayKnowCostsNoLookupForEachTopic(t *test
 		lookups.Store(0)
 		Elapse(time.Minute)
 		require.Less(f, lookups.Load(), int32(100))
+		require.Contains(f, f.b.Log.String(), "broker-a: only a name server that does not answer may know it")
 		require.Equal(f, []string{"m0", "m1", "m2"}, beginPulling(f, "new", 0, true))
 	})
 }
