@@ -324,7 +324,7 @@ func (l *Log) OwnOffsets() (own, logged tablelog.Entries) {
 func (l *Log) DropProgress(isProgress func(key string) bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.catchUp(); l.polling || !l.HasImage() {
+	if l.catchUp(); l.polling || l.leading.Load() || !l.HasImage() {
 		return
 	}
 	l.settle()
