@@ -38,13 +38,17 @@ func startPusher(t *testing.T, b *Instance, id string, from body.ConsumeFromWher
 
 func (c pusher) beat() pusher { c.Beat(c.id, c.data); return c }
 
-// settle reads queue 1 for so long that the broker takes the consumer to have stored an offset, and stops.
-func (c pusher) settle() {
+// runOn reads queue 1 for so long that the broker takes the consumer to have stored an offset.
+func (c pusher) runOn() {
 	for range 3 {
 		c.beat().pull(0)
 		c.pull(0)
 		Elapse(61 * time.Second)
 	}
+}
+
+func (c pusher) settle() {
+	c.runOn()
 	c.Close()
 }
 
@@ -136,6 +140,7 @@ func TestHeirOfABroadcasterThatRanThroughARecreationGetsNoHistory(t *testing.T) 
 		f.a.CreateTopic("T", 2, 6)
 		c := startPusher(f.T, f.a, "c", body.FromLastOffset).beat()
 		require.Empty(f, c.read(nil))
+		c.runOn()
 		f.a.RemoveTopic("T")
 		f.a.CreateTopic("T", 2, 6)
 		f.a.MustSend("T", 1, "", "first")
@@ -364,6 +369,7 @@ func TestHeirOfABroadcasterWithShortHeartbeatsGetsNoHistoryOfARecreatedTopic(t *
 		f.a.CreateTopic("T", 2, 6)
 		c := startPusher(f.T, f.a, "c", body.FromLastOffset).beat()
 		require.Empty(f, c.read(nil))
+		c.runOn()
 		f.a.RemoveTopic("T")
 		f.a.CreateTopic("T", 2, 6)
 		f.a.MustSend("T", 1, "", "first")
