@@ -151,7 +151,9 @@ func StartSlaveOf(t *testing.T, master *Instance, conf string) *Instance {
 func (b *Instance) AwaitCopy(slave *Instance) {
 	b.T.Helper()
 	b.Eventually(func() bool {
-		return slave.Store().MaxPhyOffset() == b.Store().MaxPhyOffset() && slave.Store().DispatchBehindBytes() == 0
+		// A copy grows before its records count as whole, and only those count as behind.
+		st, end := slave.Store(), b.Store().MaxPhyOffset()
+		return st.MaxPhyOffset() == end && st.WholeTo() == end && st.DispatchBehindBytes() == 0
 	})
 }
 
