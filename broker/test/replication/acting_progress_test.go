@@ -44,7 +44,7 @@ var heldKinds = map[string]heldKind{
 		send:  func(b *Instance, text string) { b.MustSend("T", 0, Uniq(text)+"\x02TIMER_DELAY_MS\x01500", text) },
 		passed: func(b *Instance) bool {
 			cp, all := b.Timer().Checkpoint(), b.All(codec.TimerTopic, 0)
-			return cp.LastTimerQueueOffset == int64(b.Store().MaxOffset(codec.TimerTopic, 0)) &&
+			return len(all) > 0 && cp.LastTimerQueueOffset == int64(b.Store().MaxOffset(codec.TimerTopic, 0)) &&
 				cp.LastReadTimeMs > waiting.Number(&all[len(all)-1], codec.PropTimerOutMs)
 		},
 		served: delivered,
